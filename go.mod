@@ -3,6 +3,7 @@ module gotong
 go 1.26.0
 
 require (
+	github.com/Microsoft/go-winio v0.6.4
 	github.com/PlakarKorp/go-cdc-chunkers v1.1.0
 	github.com/adhocore/gronx v1.20.4
 	github.com/bufbuild/protocompile v0.14.1

@@ -1,3 +1,5 @@
+//go:build unix
+
 package control
 
 import (
@@ -6,7 +8,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -54,9 +55,6 @@ func TestStuckPeerEndsQuery(t *testing.T) {
 // TestForeignSocketDirectory: when the socket of a long home is elsewhere, a
 // directory that others can write is not trusted, by no side.
 func TestForeignSocketDirectory(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		t.Skip("directories have no mode there")
-	}
 	t.Setenv("TMPDIR", t.TempDir())
 	home := filepath.Join(t.TempDir(), longName)
 	foreign := filepath.Dir(socketPath(home))
