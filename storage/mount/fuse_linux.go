@@ -133,7 +133,7 @@ var (
 
 // errno is what a program sees of an error. What friends cannot give is an
 // input/output error.
-func errno(err error) syscall.Errno {
+func errno(ctx context.Context, err error) syscall.Errno {
 	var no syscall.Errno
 	switch {
 	case err == nil || errors.Is(err, io.EOF):
@@ -142,17 +142,22 @@ func errno(err error) syscall.Errno {
 		return no
 	case errors.Is(err, iofs.ErrNotExist):
 		return syscall.ENOENT
-	case errors.Is(err, context.Canceled):
+	case context.Cause(ctx) == syscall.EINTR: // whatever the source made of that
 		return syscall.EINTR
 	}
 	return syscall.EIO
 }
 
-// withMount returns a context that ends with the request and with the mount.
-func (i *inode) withMount(ctx context.Context) (context.Context, func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	stop := context.AfterFunc(i.ctx, cancel)
-	return ctx, func() { stop(); cancel() }
+// interruptGrace is how long a request goes on after its program got a signal. The kernel
+// reports every signal, also harmless ones, and few programs expect EINTR from a disk.
+const interruptGrace = time.Second
+
+// withMount returns a context that ends with the mount, and soon after the request is
+// interrupted.
+func (i *inode) withMount(request context.Context) (context.Context, func()) {
+	ctx, cancel := context.WithCancelCause(i.ctx)
+	stop := context.AfterFunc(request, func() { time.AfterFunc(interruptGrace, func() { cancel(syscall.EINTR) }) })
+	return ctx, func() { stop(); cancel(nil) }
 }
 
 // Lookup implements fs.NodeLookuper.
@@ -161,7 +166,7 @@ func (i *inode) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (*f
 	defer done()
 	child, err := i.node.Child(ctx, name)
 	if err != nil {
-		return nil, errno(err)
+		return nil, errno(ctx, err)
 	}
 	if !i.node.IsFixed() {
 		out.SetEntryTimeout(refreshAfter)
@@ -176,7 +181,7 @@ func (i *inode) Readdir(ctx context.Context) (fs.DirStream, syscall.Errno) {
 	defer done()
 	children, err := i.node.Children(ctx)
 	if err != nil {
-		return nil, errno(err)
+		return nil, errno(ctx, err)
 	}
 	entries := make([]fuse.DirEntry, len(children))
 	for j, c := range children {
@@ -205,7 +210,7 @@ func (i *inode) Read(ctx context.Context, _ fs.FileHandle, dest []byte, off int6
 	ctx, done := i.withMount(ctx)
 	defer done()
 	n, err := i.node.ReadAt(ctx, dest, off)
-	return fuse.ReadResultData(dest[:n]), errno(err)
+	return fuse.ReadResultData(dest[:n]), errno(ctx, err)
 }
 
 // Readlink implements fs.NodeReadlinker.

@@ -2,6 +2,7 @@ package mount
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io/fs"
 	"log/slog"
@@ -10,10 +11,14 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"golang.org/x/sys/unix"
 
+	vaultv1 "gotong/proto/vault/v1"
 	"gotong/storage"
+	"gotong/storage/vault"
 )
 
 // mounted mounts a tree. Without FUSE the test is skipped, unless REQUIRE_FUSE
@@ -126,4 +131,37 @@ func TestFuseFault(t *testing.T) {
 	if got, err := os.ReadFile(name); err != nil || string(got) != "hello" {
 		t.Errorf("%q, %v", got, err)
 	}
+}
+
+// slowSource lists after a delay. Like gRPC, it has an error of its own for a cancelled call.
+type slowSource struct {
+	Source
+	delay time.Duration
+}
+
+func (s slowSource) Entries(ctx context.Context, listing vault.Ref, fn func(*vaultv1.Node) error) error {
+	select {
+	case <-time.After(s.delay):
+		return s.Source.Entries(ctx, listing, fn)
+	case <-ctx.Done():
+		return errors.New("call cancelled")
+	}
+}
+
+// TestSignalIsNoInputError: a program that gets a signal while it reads has its answer, or
+// is told to ask again.
+func TestSignalIsNoInputError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		interrupted, cancel := context.WithCancel(t.Context())
+		cancel()
+		for delay, want := range map[time.Duration]syscall.Errno{time.Millisecond: 0, time.Minute: syscall.EINTR} {
+			dir, err := FS{t.Context(), NewTree(slowSource{sample(), delay}, false)}.findNode("open", "latest", true)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, got := (&inode{ctx: t.Context(), node: dir}).Readdir(interrupted); got != want {
+				t.Errorf("after %v: %v", delay, got)
+			}
+		}
+	})
 }
