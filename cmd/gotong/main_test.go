@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"gotong/grid/localgrid"
+	"gotong/storage/filename"
 	"gotong/tasks/sandbox"
 )
 
@@ -245,7 +246,7 @@ func restore(ctx context.Context, t *testing.T, p *localgrid.Peer, snapshot, pat
 	if err := p.JSON(ctx, nil, "restore", snapshot, "--target", target); err != nil {
 		t.Fatal(err)
 	}
-	return filepath.Join(target, path)
+	return filepath.Join(target, filename.InTree(path))
 }
 
 // exitCode returns the code and the error text of a command that must fail.

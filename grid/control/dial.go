@@ -17,6 +17,7 @@ import (
 )
 
 const (
+	socketName = "control.sock"
 	// messageBytes bounds one message on the control socket; a run names
 	// all its items in one.
 	messageBytes = 64 << 20

@@ -65,6 +65,10 @@ func connect(ctx context.Context, home string) (net.Conn, error) {
 	}
 	switch {
 	case errors.Is(err, os.ErrNotExist):
+		// A peer of an earlier version listens on a socket, where Windows has them.
+		if conn, err := new(net.Dialer).DialContext(ctx, "unix", filepath.Join(home, socketName)); err == nil {
+			return conn, nil
+		}
 		return nil, notRunning(home, nil)
 	case errors.Is(err, context.DeadlineExceeded):
 		return nil, NotAnswering()

@@ -15,12 +15,9 @@ import (
 	"syscall"
 )
 
-const (
-	socketName = "control.sock"
-	// maxSocketPath is what sockaddr_un takes on every platform, less the
-	// closing zero byte; Linux has 4 more.
-	maxSocketPath = 103
-)
+// maxSocketPath is what sockaddr_un takes on every platform, less the
+// closing zero byte; Linux has 4 more.
+const maxSocketPath = 103
 
 // socketPath returns where the control socket of a home directory is. A home whose
 // path is too long for a socket address has it in a private directory below the

@@ -2,10 +2,10 @@ package web
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	controlv1 "gotong/proto/control/v1"
+	"gotong/storage/filename"
 )
 
 // maxDays are in the bar of time, the last that have a backup.
@@ -21,10 +21,7 @@ type dayView struct {
 // daysOfPlace returns the days on which a place was backed up, newest first: of each the
 // last backup, but not the newest of all, which the page shows without any.
 func daysOfPlace(at place, snapshots []*controlv1.Snapshot, now time.Time) (out []dayView) {
-	covers := func(path string) bool {
-		path = strings.TrimSuffix(path, "/")
-		return at.Path == path || strings.HasPrefix(at.Path, path+"/")
-	}
+	covers := func(path string) bool { return filename.IsWithin(at.Path, path) }
 	out = []dayView{{place{"", at.Path}, "Now", at.Snapshot == ""}}
 	last := ""
 	first := true

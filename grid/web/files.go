@@ -16,6 +16,7 @@ import (
 
 	"gotong/grid/control"
 	controlv1 "gotong/proto/control/v1"
+	"gotong/storage/filename"
 )
 
 const (
@@ -34,7 +35,7 @@ type place struct {
 }
 
 func placeOf(query url.Values) place {
-	return place{query.Get("snapshot"), path.Clean("/" + query.Get("path"))}
+	return place{query.Get("snapshot"), filename.InTree(query.Get("path"))}
 }
 
 // Link returns the page that shows the place.
@@ -394,7 +395,11 @@ func (p *Pages) restore(r *http.Request) (string, error) {
 				w.skip(item)
 			}
 			if s := e.GetSummary(); s != nil {
-				w.say(fmt.Sprintf("Done: %s, %s, in %s.", control.Count(s.Files, "file"), humanize.Bytes(s.Bytes), s.Target))
+				done := fmt.Sprintf("Done: %s, %s, in %s.", control.Count(s.Files, "file"), humanize.Bytes(s.Bytes), s.Target)
+				if s.Renamed > 0 {
+					done += fmt.Sprintf(" %s had to change to fit this system; the command below lists them.", control.Count(s.Renamed, "name"))
+				}
+				w.say(done)
 			}
 			return nil
 		})

@@ -141,7 +141,7 @@ func (i *insides) contains(ctx context.Context, v *vault.Vault, s *vault.Snapsho
 		return true
 	}
 	defer reader.Close()
-	_, err = snapshot.FindNode(reader, s.Root, path)
+	_, err = snapshot.FindNode(reader, s, path)
 	if err != nil && !errors.Is(err, snapshot.ErrNoPath) {
 		return true
 	}

@@ -5,13 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path"
-	"path/filepath"
 	"slices"
 
 	"gotong/grid/control"
 	"gotong/grid/settings"
 	controlv1 "gotong/proto/control/v1"
+	"gotong/storage/filename"
 	"gotong/storage/snapshot"
 	"gotong/storage/vault"
 )
@@ -92,10 +91,10 @@ func (v *Vault) recordRestored(run restoreRun, s snapshot.RestoreSummary) {
 	if run.options.DryRun || s.Skipped > 0 || len(run.options.Include)+len(run.options.Exclude) > 0 {
 		return
 	}
-	if run.everything && path.Clean("/"+filepath.ToSlash(run.options.Path)) == "/" {
+	if run.everything && filename.InTree(run.options.Path) == "/" {
 		v.schedule.endRecovery(byHand)
 	}
-	if filepath.ToSlash(run.target) != path.Clean("/"+filepath.ToSlash(run.options.Path)) {
+	if !s.InPlace || !filename.Same(run.options.Path, s.Path) {
 		return
 	}
 	for name := range v.schedule.configuredSets().Sets {
@@ -105,8 +104,7 @@ func (v *Vault) recordRestored(run restoreRun, s snapshot.RestoreSummary) {
 		set, err := v.runOfSet(name)
 		restored := err == nil
 		for _, path := range set.paths {
-			below, err := filepath.Rel(run.target, path)
-			restored = restored && err == nil && filepath.IsLocal(below) && (run.everything || s.Snapshot.Covers(path))
+			restored = restored && filename.IsWithin(path, s.Path) && (run.everything || s.Snapshot.Covers(path))
 		}
 		if restored {
 			v.schedule.endRecovery(name)

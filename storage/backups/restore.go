@@ -1,12 +1,11 @@
 package backups
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
-	"path"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -67,12 +66,6 @@ func (v *Vault) runRestore(ctx context.Context, run restoreRun) (*controlv1.Rest
 	if err != nil {
 		return nil, err
 	}
-	if run.target == "" {
-		if run.target, err = v.placeOf(ctx, name, run); err != nil {
-			return nil, v.readFailure(run.snapshot, err)
-		}
-		run.nameWhole()
-	}
 	run.options.Never, run.options.Logger = []string{v.home.Dir}, v.logger
 	if !run.options.DryRun {
 		v.restoring.Add(1)
@@ -85,12 +78,12 @@ func (v *Vault) runRestore(ctx context.Context, run restoreRun) (*controlv1.Rest
 		s, err = snapshot.Restore(ctx, v.vault, name, run.target, run.options)
 	}
 	if err != nil {
-		return nil, v.restoreFailure(run.snapshot, run.target, err)
+		return nil, v.restoreFailure(run.snapshot, cmp.Or(run.target, run.options.Path, "the backed up folders"), err)
 	}
 	v.recordRestored(run, s)
 	out := &controlv1.RestoreSummary{
 		Files: s.Files, Bytes: s.Bytes, Seconds: s.Duration.Seconds(), Skipped: s.Skipped, Lost: s.Lost, Snapshots: uint32(s.Snapshots),
-		Target: control.ValidText(run.target), FetchedBytes: s.FetchedBytes, Actions: s.Actions, Unowned: s.Unowned,
+		Target: control.ValidText(s.Target), Renamed: s.Renamed, FetchedBytes: s.FetchedBytes, Actions: s.Actions, Unowned: s.Unowned,
 		Verified: s.Verified, VerifiedBytes: s.VerifiedBytes, DryRun: run.options.DryRun,
 	}
 	if run.everything {
@@ -104,46 +97,6 @@ func (v *Vault) runRestore(ctx context.Context, run restoreRun) (*controlv1.Rest
 	}
 	return out, nil
 }
-
-// nameWhole makes reports name entries by their place on this machine.
-func (j *restoreRun) nameWhole() {
-	if skipped := j.options.Skipped; skipped != nil {
-		j.options.Skipped = func(path string, err error) { skipped(filepath.Join(j.target, path), err) }
-	}
-	if done := j.options.Done; done != nil {
-		j.options.Done = func(action, path string) { done(action, filepath.Join(j.target, path)) }
-	}
-}
-
-// placeOf returns the directory into which a restore without a target writes, so that all
-// is where it was: the path itself if it is a directory, else its parent. name is the
-// snapshot as the vault knows it.
-func (v *Vault) placeOf(ctx context.Context, name string, run restoreRun) (string, error) {
-	full := path.Clean("/" + run.options.Path)
-	if full == "/" {
-		return full, nil
-	}
-	place := full
-	first := func(e snapshot.Entry) error {
-		if e.Path == full && e.Type != "dir" {
-			place = path.Dir(full)
-		}
-		return errEnough
-	}
-	var err error
-	if run.everything {
-		err = snapshot.ListEverything(ctx, v.vault, full, false, first)
-	} else {
-		err = snapshot.List(ctx, v.vault, name, full, false, first)
-	}
-	if errors.Is(err, errEnough) {
-		err = nil
-	}
-	return place, err
-}
-
-// errEnough ends a listing after the first entry.
-var errEnough = errors.New("enough")
 
 // readFailure explains why a snapshot cannot be read. name is what the user called it.
 func (v *Vault) readFailure(name string, err error) error {
@@ -165,6 +118,8 @@ func (v *Vault) restoreFailure(name, target string, err error) error {
 	switch {
 	case errors.Is(err, snapshot.ErrPattern):
 		return control.Usage(err.Error(), "gotong restore --help")
+	case errors.Is(err, snapshot.ErrOtherSystem):
+		return &control.Failure{Kind: controlv1.Kind_KIND_USAGE, What: "this " + err.Error(), Meaning: "nothing was restored", Next: "--to DIR restores it into a folder"}
 	case disk.IsFull(err):
 		return &control.Failure{Kind: controlv1.Kind_KIND_FAILED, What: "the disk with " + target + " is full",
 			Meaning: "files that are there under their names are whole; the others are not restored", Next: "free some space, then the same command again"}
@@ -191,6 +146,9 @@ func (c Commands) Restore(r *controlv1.RestoreRequest, stream controlv1.Control_
 	}
 	run.options.Skipped = func(path string, err error) {
 		out.Put(&controlv1.RestoreEvent{Event: &controlv1.RestoreEvent_Skipped{Skipped: skippedItem(path, c.Vault.explainTooFew(err))}})
+	}
+	run.options.Renamed = func(path, was string) {
+		out.Put(&controlv1.RestoreEvent{Event: &controlv1.RestoreEvent_Renamed{Renamed: &controlv1.RenamedItem{Path: []byte(path), Was: []byte(was)}}})
 	}
 	if r.Items {
 		run.options.Done = func(action, path string) {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"path"
 	"strings"
 	"time"
 
@@ -42,7 +41,6 @@ func (v *Vault) snapshotName(ctx context.Context, text, below string) (string, e
 	old := func(s vault.Snapshot) bool { return ofSet(s) && (!isTime || s.Created.Before(until)) }
 	last := newestOf(list, old)
 	if below = cmp.Or(below, at); isTime && below != "" {
-		below = path.Clean("/" + below)
 		last = cmp.Or(newestOf(list, func(s vault.Snapshot) bool { return old(s) && s.Covers(below) }), last)
 	}
 	switch {

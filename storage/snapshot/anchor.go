@@ -13,6 +13,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	vaultv1 "gotong/proto/vault/v1"
+	"gotong/storage/filename"
+	"gotong/storage/vault"
 )
 
 // anchor is a directory that a restore does not leave: the
@@ -47,14 +49,21 @@ func (a *anchor) close() {
 type snapshotPaths struct {
 	asked   map[string]bool // the backed up paths, without those inside others
 	leading map[string]bool
+	// ofWindows has the names at the top that stand for drives and shares, and "" if all do.
+	ofWindows map[string]bool
 }
 
 // snapshotPathsOf returns the sets for the paths that a snapshot lists.
-func snapshotPathsOf(paths []string) snapshotPaths {
-	t := snapshotPaths{map[string]bool{}, map[string]bool{}}
-	sorted := make([]string, len(paths))
-	for i, p := range paths {
-		sorted[i] = path.Clean(filepath.ToSlash(p))
+func snapshotPathsOf(s *vault.Snapshot) snapshotPaths {
+	t := snapshotPaths{map[string]bool{}, map[string]bool{}, map[string]bool{"": len(s.Paths) > 0}}
+	sorted := make([]string, len(s.Paths))
+	for i, p := range s.Paths {
+		sorted[i] = s.InTree(p)
+		if top, _, _ := strings.Cut(sorted[i][1:], "/"); filename.IsWindows(p) {
+			t.ofWindows[top] = true
+		} else {
+			t.ofWindows[""] = false
+		}
 	}
 	slices.SortFunc(sorted, func(a, b string) int { return len(a) - len(b) })
 next:
@@ -97,7 +106,7 @@ func endOfLink(path string) (string, error) {
 		}
 		path = filepath.Join(dir, filepath.Base(path))
 		info, err := os.Lstat(path)
-		if errors.Is(err, fs.ErrNotExist) || err == nil && info.Mode().Type() != fs.ModeSymlink {
+		if errors.Is(err, fs.ErrNotExist) || err == nil && info.Mode().Type() != fs.ModeSymlink { // junctions are followed when they are opened
 			return path, nil
 		}
 		if err != nil {
@@ -131,14 +140,14 @@ func (r *restore) askedAbove() string {
 // openInside opens a target that is inside of a backed up path, where no link is
 // followed.
 func (r *restore) openInside(asked string) (root *os.Root, made bool, err error) {
-	top, made, err := r.openOrMake(filepath.FromSlash(asked))
+	inside := strings.TrimPrefix(r.inSnapshot(""), asked+"/")
+	top, made, err := r.openOrMake(r.localPath(strings.Repeat("../", 1+strings.Count(inside, "/"))))
 	if err != nil || top == nil {
 		return nil, made, err
 	}
 	defer func() { _ = top.Close() }()
-	inside := strings.TrimPrefix(r.inSnapshot(""), asked+"/")
 	for at := inside; at != "."; at = path.Dir(at) {
-		if info, err := top.Lstat(at); err == nil && info.Mode().Type() == fs.ModeSymlink {
+		if isLink(top, at) {
 			return nil, false, &fs.PathError{Op: "open", Path: path.Join(asked, at), Err: errLink}
 		}
 	}
@@ -153,6 +162,22 @@ func (r *restore) openInside(asked string) (root *os.Root, made bool, err error)
 	}
 	root, err = top.OpenRoot(inside)
 	return root, made, err
+}
+
+// isLink reports whether an entry is a symbolic link, or a junction of Windows.
+func isLink(dir *os.Root, name string) bool {
+	_, err := dir.Readlink(name)
+	return err == nil
+}
+
+// openAnchor makes d a directory outside the target.
+func (d *destDir) openAnchor(dir string) (err error) {
+	if d.anchor, err = d.r.anchorAt(dir); err != nil {
+		return err
+	}
+	d.below = ""
+	d.root, err = d.anchor.root.OpenRoot(".")
+	return err
 }
 
 // anchorAt returns the anchor of a directory outside the target.
@@ -172,7 +197,7 @@ func (r *restore) anchorAt(dir string) (*anchor, error) {
 // openLinked opens the directory to which the link with the name of d leads. One that
 // is gone, as on a new disk, is made.
 func (d *destDir) openLinked() (have meta, err error) {
-	end, err := endOfLink(filepath.Join(d.r.target, filepath.FromSlash(d.path)))
+	end, err := endOfLink(d.r.localPath(d.path))
 	if err != nil {
 		return meta{}, err
 	}
@@ -186,18 +211,14 @@ func (d *destDir) openLinked() (have meta, err error) {
 	if err != nil {
 		return meta{}, err
 	}
-	if d.anchor, err = d.r.anchorAt(end); err != nil {
-		return meta{}, err
-	}
-	d.below = ""
-	if d.root, err = d.anchor.root.OpenRoot("."); err != nil {
+	if err := d.openAnchor(end); err != nil {
 		return meta{}, err
 	}
 	f, err := d.openHandle()
 	if err != nil {
 		return meta{}, err
 	}
-	return lstatIn(f, d.root, ".")
+	return lstatIn(f, ".")
 }
 
 // resolveLink returns the directory and the node by which a file is restored: when a
@@ -211,7 +232,7 @@ func (r *restore) resolveLink(dir *destDir, node *vaultv1.Node) (*destDir, *vaul
 	if err != nil || !there || have.kind != vaultv1.Node_SYMLINK {
 		return dir, node, err
 	}
-	end, err := endOfLink(filepath.Join(r.target, filepath.FromSlash(dir.join(node))))
+	end, err := endOfLink(r.localPath(dir.join(node)))
 	if err != nil {
 		return dir, node, err
 	}
@@ -224,6 +245,8 @@ func (r *restore) resolveLink(dir *destDir, node *vaultv1.Node) (*destDir, *vaul
 	top := newTopDir(r, a, false)
 	if below, err := filepath.Rel(r.target, filepath.Dir(end)); err == nil {
 		top.path = filepath.ToSlash(below)
+	} else {
+		top.path = dir.path // on another drive
 	}
 	return top, renamed, nil
 }

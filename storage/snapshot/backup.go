@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -119,16 +120,17 @@ func newBackup(v *vault.Vault, options BackupOptions) (*backup, error) {
 			return nil, fmt.Errorf("%w: standard input is a file of its own, with a name and without other paths", ErrNothing)
 		}
 		b.roots, b.paths = &rootTree{}, []string{name}
-		b.roots.addSlashed(name)
+		b.roots.addPath(name)
 		return b, nil
 	}
 	var err error
-	b.roots, err = newRootTree(options.Paths)
+	paths := spellAsOnDisk(options.Paths)
+	b.roots, err = newRootTree(paths)
 	if err != nil {
 		return nil, err
 	}
 	b.neverIDs = neverIDs(options.Never)
-	b.paths = b.roots.summaryPaths(options.Paths)
+	b.paths = b.roots.summaryPaths(paths)
 	return b, nil
 }
 
@@ -172,21 +174,21 @@ type backup struct {
 
 // item is one step of the walk.
 type item struct {
-	step   step
-	dir    *openDir // of the entry
-	name   string
-	as     string // in the snapshot
-	meta   meta
-	key    []byte         // in the state
-	state  *state         // nil when the entry is not remembered
-	encode *vaultv1.Node  // the node to encode
-	node   []byte         // encoded; nil when the entry is left out
-	blobs  []vault.BlobID // of the content
-	seen   bool           // there at the last backup
-	known  bool           // blobs are all blobs, so the file may be remembered
-	whole  bool           // of stepLeave
-	way    bool           // of stepEnter: the directory only leads to a backed up path
-	ready  chan struct{}  // closed when the rest is there; nil when it is
+	step    step
+	dir     *openDir // of the entry
+	name    string
+	as      string // in the snapshot
+	meta    meta
+	key     []byte         // in the state
+	state   *state         // nil when the entry is not remembered
+	encode  *vaultv1.Node  // the node to encode
+	node    []byte         // encoded; nil when the entry is left out
+	blobs   []vault.BlobID // of the content
+	earlier *stateRecord   // at the last backup; nil for a new file
+	known   bool           // blobs are all blobs, so the file may be remembered
+	whole   bool           // of stepLeave
+	way     bool           // of stepEnter: the directory only leads to a backed up path
+	ready   chan struct{}  // closed when the rest is there; nil when it is
 
 	attributes error  // why some are missing
 	root       string // the backed up path that it is; empty: it is in one
@@ -363,7 +365,7 @@ func (d *openDir) release() {
 }
 
 func (d *openDir) join(name string) string {
-	if d.path == string(filepath.Separator) {
+	if strings.HasSuffix(d.path, string(filepath.Separator)) {
 		return d.path + name
 	}
 	return d.path + string(filepath.Separator) + name

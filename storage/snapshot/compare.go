@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path"
 	"path/filepath"
 	"syscall"
 
@@ -36,8 +35,11 @@ func (r *restore) compareFile(dir *destDir, node *vaultv1.Node, have meta) compa
 		return comparison{}
 	}
 	shared := have.names > names // a name elsewhere must not change with this one
-	if r.options.Compare == CompareTimes && !shared && have.size == int64(node.Size) && sameTime(have, node) {
+	if (r.options.Compare == CompareTimes || have.remote) && !shared && have.size == int64(node.Size) && sameTime(have, node) {
 		return comparison{whole: true}
+	}
+	if have.remote { // reading would fetch it
+		return comparison{}
 	}
 	f, err := dir.openRead(string(node.Name), have)
 	if err != nil {
@@ -224,7 +226,7 @@ func (d *destDir) fixMetadata(node *vaultv1.Node, have meta) (action string, err
 	if err != nil {
 		return ActionMetadata, err
 	}
-	return ActionMetadata, finishFile(f, handle, d.root, name, node)
+	return ActionMetadata, finishFile(f, handle, name, node)
 }
 
 // metadataFits reports whether an open file or directory has the metadata that
@@ -233,7 +235,7 @@ func metadataFits(f *os.File, have meta, node *vaultv1.Node) bool {
 	if !sameTime(have, node) || !sameRights(have, node) {
 		return false
 	}
-	attrs, err := sourceOf(f).xattrs()
+	attrs, err := sourceOf(f).ownXattrs()
 	return err == nil && sameXattrs(restorableXattrs(attrs), restorableXattrs(node.Xattrs))
 }
 
@@ -268,7 +270,7 @@ func (d *destDir) sameSpecial(have meta, node *vaultv1.Node) bool {
 		return true
 	}
 	target, err := d.root.Readlink(string(node.Name))
-	return err == nil && target == string(node.Target)
+	return err == nil && filepath.ToSlash(target) == string(node.Target)
 }
 
 // linkOf returns the key of a file's names; the zero key when it has one.
@@ -288,100 +290,3 @@ func (d *destDir) linkEnds(node *vaultv1.Node, err error) {
 		group.finishFile(d.r, err)
 	}
 }
-
-// verifyAll reads what was restored again and compares it with the snapshot.
-func (r *restore) verifyAll(node *vaultv1.Node) {
-	at := destPlace{dir: newTopDir(r, r.top, false), included: len(r.options.Include) == 0}
-	if isDir(node) {
-		r.verifyDir(at, node)
-		return
-	}
-	r.verifyEntry(at, node)
-}
-
-func (r *restore) verifyDir(at destPlace, node *vaultv1.Node) {
-	err := r.tree.eachEntry(node, func(n *vaultv1.Node) error {
-		r.verifyEntry(at, n)
-		return r.ctx.Err()
-	})
-	if err != nil {
-		r.reportSkipped(at.dir.path, fmt.Errorf("verify: %w", err))
-	}
-}
-
-// verifyEntry follows the choices of entry.
-func (r *restore) verifyEntry(at destPlace, node *vaultv1.Node) {
-	rel, some := at.rel+string(node.Name), false
-	at.included, some = r.isChosen(rel, isDir(node), at.included)
-	if !some || checkLocalName(string(node.Name)) != nil {
-		return
-	}
-	switch {
-	case isDir(node):
-		root, err := r.openToVerify(at.dir, node)
-		if err != nil { // reported when it could not be made, or closed by its mode
-			if at.included && !errors.Is(err, os.ErrNotExist) {
-				r.reportSkipped(at.dir.join(node), fmt.Errorf("verify: %w", err))
-			}
-			return
-		}
-		child := &destDir{r: r, root: root, path: path.Join(at.dir.path, string(node.Name)), made: true}
-		r.verifyDir(destPlace{child, rel + "/", at.included, at.depth + 1}, node)
-		child.close()
-	case at.included && node.Type == vaultv1.Node_FILE && !r.leftOut(at.dir.join(node)):
-		dir, node, err := r.resolveLink(at.dir, node)
-		if err == nil && !r.leftOut(dir.join(node)) {
-			err = r.verifyFile(dir, node)
-		}
-		if err != nil {
-			r.reportSkipped(dir.join(node), fmt.Errorf("verify: %w", err))
-		}
-		if dir != at.dir {
-			dir.endPending()
-		}
-	}
-}
-
-// openToVerify opens a directory that was restored.
-func (r *restore) openToVerify(dir *destDir, node *vaultv1.Node) (*os.Root, error) {
-	if r.followsLink(dir.join(node)) {
-		return os.OpenRoot(filepath.Join(r.target, filepath.FromSlash(dir.join(node))))
-	}
-	return dir.root.OpenRoot(string(node.Name))
-}
-
-func (r *restore) verifyFile(dir *destDir, node *vaultv1.Node) error {
-	have, there, err := dir.lookup(string(node.Name))
-	if err != nil {
-		return err
-	}
-	if !there || have.kind != vaultv1.Node_FILE {
-		return errOtherFile
-	}
-	if r.options.Overwrite != OverwriteAny && !sameTime(have, node) {
-		return nil // it was kept
-	}
-	f, err := dir.openRead(string(node.Name), have)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = f.Close() }() // only read
-	dropCache(f)
-	err = r.compareContent(f, node, func(_ uint64, same bool) error {
-		if !same {
-			return errNotWritten
-		}
-		return r.ctx.Err()
-	})
-	if err == nil && (have.size != int64(node.Size) || !holesAreEmpty(f, node)) {
-		err = errNotWritten
-	}
-	if err == nil {
-		r.verified++
-		r.verifiedBytes += node.Size
-	}
-	return err
-}
-
-// errNotWritten says that the disk gives something else than what was written.
-var errNotWritten = errors.New("what is on the disk is not what is in the snapshot")

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	vaultv1 "gotong/proto/vault/v1"
+	"gotong/storage/filename"
 )
 
 // extras are the names of a directory of the target that the snapshot does not
@@ -47,8 +48,8 @@ func (r *restore) extrasOf(at destPlace, node *vaultv1.Node) (extras, error) {
 
 // isMounted reports whether another file system begins at the directory.
 func (d *destDir) isMounted() bool {
-	if d.parent == nil {
-		return false
+	if d.parent == nil || d.parent.root == nil {
+		return d.parent != nil // a drive of Windows
 	}
 	_, err := d.openHandle()
 	if err != nil {
@@ -58,16 +59,16 @@ func (d *destDir) isMounted() bool {
 	if err != nil {
 		return true
 	}
-	mine, err := lstatIn(d.handle, d.root, ".")
+	mine, err := lstatIn(d.handle, ".")
 	if err != nil {
 		return true
 	}
-	parent, err := lstatIn(above, d.parent.root, ".")
+	parent, err := lstatIn(above, ".")
 	return err != nil || mine.device != parent.device
 }
 
 // removeExtras removes what the snapshot does not have.
-func (r *restore) removeExtras(at destPlace, x extras) {
+func (r *restore) removeExtras(at destPlace, x extras, restored *filename.Directory) {
 	for _, name := range append(x.found, x.names...) {
 		if r.ctx.Err() != nil {
 			return
@@ -77,7 +78,7 @@ func (r *restore) removeExtras(at destPlace, x extras) {
 		}
 		m, there, err := at.dir.lookup(name)
 		if err == nil && there {
-			if m.kind == vaultv1.Node_UNKNOWN || r.exclude.leavesOut(nil, at.rel+name, m.kind == vaultv1.Node_DIRECTORY) || at.dir.seen[foldName(name)] != "" {
+			if m.kind == vaultv1.Node_UNKNOWN || r.exclude.leavesOut(nil, at.rel+name, m.kind == vaultv1.Node_DIRECTORY) || restored.Has(name) {
 				continue
 			}
 			err = r.removeEntry(at.dir, name, at.rel+name)
@@ -103,7 +104,7 @@ func (r *restore) removeEntry(dir *destDir, name, rel string) error {
 	if err != nil {
 		return err
 	}
-	top, err := lstatIn(handle, dir.root, ".")
+	top, err := lstatIn(handle, ".")
 	if err != nil {
 		return err
 	}
@@ -134,7 +135,7 @@ func eachName(parent *os.Root, name string, device uint64, depth int, fn func(di
 	if err != nil {
 		return err
 	}
-	m, err := lstatIn(f, dir, ".")
+	m, err := lstatIn(f, ".")
 	if err == nil && m.device != device {
 		err = errMounted
 	}
@@ -184,7 +185,7 @@ func (r *restore) isNever(parent *os.Root, name string) bool {
 		return true // what cannot be looked at stays
 	}
 	defer func() { _ = f.Close() }() // only read
-	m, err := lstatIn(f, parent, ".")
+	m, err := lstatIn(f, ".")
 	return err != nil || r.never[fileID{m.device, m.inode}]
 }
 

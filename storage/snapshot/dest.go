@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	vaultv1 "gotong/proto/vault/v1"
+	"gotong/storage/filename"
 )
 
 // destDir is a directory that is being restored. It is made when something in
@@ -30,11 +31,10 @@ type destDir struct {
 	// The walk's alone.
 	made   bool // or found not to be makeable: err
 	err    error
-	fresh  bool              // was not there before
-	action string            // what was done to it
-	wanted bool              // not only on the way to what is
-	asIs   bool              // keeps the metadata that it has
-	seen   map[string]string // names by what the file system takes them for
+	fresh  bool   // was not there before
+	action string // what was done to it
+	wanted bool   // not only on the way to what is
+	asIs   bool   // keeps the metadata that it has
 
 	noted      sync.Once // that something temporary is made in it
 	handleOnce sync.Once
@@ -69,6 +69,9 @@ func (d *destDir) open() error {
 }
 
 func (d *destDir) makeOrOpen() error {
+	if d.r.isAboveDrives(d.parent.path) {
+		return d.openDrive()
+	}
 	name := string(d.node.Name)
 	have, there, err := d.parent.lookup(name)
 	if err != nil {
@@ -132,22 +135,6 @@ func (d *destDir) compareMetadata(have meta) error {
 
 func (d *destDir) join(node *vaultv1.Node) string { return path.Join(d.path, string(node.Name)) }
 
-// claimName takes a name of the directory. Its error is ErrCollision.
-func (d *destDir) claimName(name string) error {
-	if !d.r.fold {
-		return nil
-	}
-	key := foldName(name)
-	if other := d.seen[key]; other != "" {
-		return fmt.Errorf("%w: %q", ErrCollision, other)
-	}
-	if d.seen == nil {
-		d.seen = map[string]string{}
-	}
-	d.seen[key] = name
-	return nil
-}
-
 // lookup tells what has a name in the directory.
 func (d *destDir) lookup(name string) (m meta, there bool, err error) {
 	if d.fresh || d.root == nil {
@@ -157,7 +144,7 @@ func (d *destDir) lookup(name string) (m meta, there bool, err error) {
 	if err != nil {
 		return meta{}, false, err
 	}
-	m, err = lstatIn(f, d.root, name)
+	m, err = lstatIn(f, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return meta{}, false, nil
 	}
@@ -203,7 +190,7 @@ func (d *destDir) finishMetadata() error {
 		return err
 	}
 	if d.action == ActionUnchanged {
-		if have, err := lstatIn(f, d.root, "."); err == nil && metadataFits(f, have, d.node) {
+		if have, err := lstatIn(f, "."); err == nil && metadataFits(f, have, d.node) {
 			return nil
 		}
 	}
@@ -239,15 +226,15 @@ func (d *destDir) makeSpecial(node *vaultv1.Node) error {
 		return err
 	}
 	if node.Type == vaultv1.Node_SYMLINK {
-		err = d.root.Symlink(string(node.Target), temporary)
+		err = makeLink(handle, d.root, temporary, node)
 	} else {
 		err = makeNode(handle, temporary, node)
 	}
 	if err != nil {
 		return err
 	}
-	err = finishSpecial(handle, d.root, temporary, node)
-	if renamed := d.root.Rename(temporary, string(node.Name)); renamed != nil {
+	err = finishSpecial(handle, temporary, node)
+	if renamed := renameOver(d.root, temporary, string(node.Name)); renamed != nil {
 		return errors.Join(renamed, d.root.Remove(temporary))
 	}
 	d.r.countUnowned(node)
@@ -270,7 +257,7 @@ func (d *destDir) temporaryPath() string {
 func foldsNames(dir *os.Root, dryRun bool, notes *restoreNotes) bool {
 	f, err := dir.Open(".")
 	if err != nil {
-		return foldNames
+		return filename.Local.AnyCase
 	}
 	names, _ := f.Readdirnames(namesToTry) // none will do
 	_ = f.Close()                          // only read
@@ -287,12 +274,12 @@ func foldsNames(dir *os.Root, dryRun bool, notes *restoreNotes) bool {
 		return err == nil && os.SameFile(a, b)
 	}
 	if dryRun {
-		return foldNames
+		return filename.Local.AnyCase
 	}
 	notes.noteDir("")
 	name := notes.temporaryName()
 	if f, err = dir.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600); err != nil {
-		return foldNames
+		return filename.Local.AnyCase
 	}
 	_ = f.Close() // empty
 	_, err = dir.Lstat(otherCase(name))

@@ -18,7 +18,7 @@ const setIDBits = 0o6000
 
 // finishFile sets the metadata of a file that is written. Owner first, because
 // a change of owner clears setuid and capabilities; times last.
-func finishFile(f, dir *os.File, _ *os.Root, name string, node *vaultv1.Node) error {
+func finishFile(f, dir *os.File, name string, node *vaultv1.Node) error {
 	fd := int(f.Fd())
 	err := setOwner(node, func(uid, gid int) error { return unix.Fchown(fd, uid, gid) })
 	err = errors.Join(err, removeXattrs(fd, node))
@@ -40,7 +40,7 @@ func finishDir(f *os.File, node *vaultv1.Node) error {
 
 // finishSpecial sets the metadata of a link, fifo or device, by name and
 // without following it.
-func finishSpecial(dir *os.File, _ *os.Root, name string, node *vaultv1.Node) error {
+func finishSpecial(dir *os.File, name string, node *vaultv1.Node) error {
 	fd := int(dir.Fd())
 	err := setOwner(node, func(uid, gid int) error { return unix.Fchownat(fd, name, uid, gid, unix.AT_SYMLINK_NOFOLLOW) })
 	path := entryPath(fd, dir.Name(), name)
@@ -50,6 +50,14 @@ func finishSpecial(dir *os.File, _ *os.Root, name string, node *vaultv1.Node) er
 	}
 	return errors.Join(err, setTimes(fd, name, node))
 }
+
+// makeLink makes the link of a node under a name.
+func makeLink(_ *os.File, root *os.Root, name string, node *vaultv1.Node) error {
+	return root.Symlink(string(node.Target), name)
+}
+
+// renameOver gives an entry its name, and replaces what has it.
+func renameOver(root *os.Root, temporary, name string) error { return root.Rename(temporary, name) }
 
 // setOwner gives an entry its owner, as far as the user may.
 func setOwner(node *vaultv1.Node, chown func(uid, gid int) error) error {
@@ -95,7 +103,7 @@ func sameOwner(have meta, node *vaultv1.Node) bool {
 // removeXattrs removes what the entry got from elsewhere: from the directory in
 // which it was made, or from before.
 func removeXattrs(fd int, node *vaultv1.Node) (all error) {
-	attrs, err := unixFile(fd).xattrs()
+	attrs, err := unixFile(fd).ownXattrs()
 	if err != nil {
 		return err
 	}
@@ -123,6 +131,9 @@ func setXattrs(node *vaultv1.Node, set func(attr string, value []byte) error) (a
 
 // isPrivilegedXattr reports whether an attribute is beyond an ordinary user.
 func isPrivilegedXattr(attr string) bool {
+	if attr == "com.apple.provenance" || attr == "com.apple.macl" || attr == "com.apple.rootless" {
+		return true // macOS alone sets and removes these
+	}
 	return os.Geteuid() != 0 && (strings.HasPrefix(attr, "security.") || strings.HasPrefix(attr, "trusted."))
 }
 
@@ -135,7 +146,7 @@ func setTimes(dirfd int, name string, node *vaultv1.Node) error {
 }
 
 // lstatIn tells about an entry of an open directory, or about "." itself.
-func lstatIn(dir *os.File, _ *os.Root, name string) (meta, error) {
+func lstatIn(dir *os.File, name string) (meta, error) {
 	var st unix.Stat_t
 	if err := unix.Fstatat(int(dir.Fd()), name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return meta{}, err

@@ -165,7 +165,7 @@ func (f *destFile) finish() (warning error) {
 	if f.err == nil {
 		handle, err := f.dir.openHandle()
 		if err == nil {
-			err = finishFile(f.out, handle, f.dir.root, f.temporary, f.node)
+			err = finishFile(f.out, handle, f.temporary, f.node)
 		}
 		warning = err
 	}
@@ -182,7 +182,7 @@ func (f *destFile) finish() (warning error) {
 		f.giveUp(err)
 	}
 	if f.err == nil {
-		if err := f.dir.root.Rename(f.temporary, string(f.node.Name)); err != nil {
+		if err := renameOver(f.dir.root, f.temporary, string(f.node.Name)); err != nil {
 			f.giveUp(err)
 		}
 	}

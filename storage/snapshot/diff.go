@@ -218,7 +218,7 @@ func sameContent(a, b *vaultv1.Node) bool {
 }
 
 func sameMetadata(a, b *vaultv1.Node) bool {
-	return a.Mode == b.Mode && a.Uid == b.Uid && a.Gid == b.Gid && a.Mtime == b.Mtime && a.MtimeNanos == b.MtimeNanos && sameXattrs(a.Xattrs, b.Xattrs)
+	return a.Mode == b.Mode && a.Attributes == b.Attributes && a.Uid == b.Uid && a.Gid == b.Gid && a.Mtime == b.Mtime && a.MtimeNanos == b.MtimeNanos && sameXattrs(a.Xattrs, b.Xattrs)
 }
 
 func sameXattrs(a, b []*vaultv1.Xattr) bool {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	vaultv1 "gotong/proto/vault/v1"
+	"gotong/storage/filename"
 )
 
 // A directory with a file of this name, that begins so, is a cache:
@@ -63,7 +64,7 @@ func (b *backup) readScope(at place, names []string) *scope {
 		text, err := readSmall(at.dir, name, maxIgnoreFileBytes+1)
 		var lines rules
 		if err == nil {
-			lines, err = parseRuleFile(text, foldNames)
+			lines, err = parseRuleFile(text, filename.Local.AnyCase)
 		}
 		if legacy := legacyLine(text); err == nil && legacy != nil && !b.counting {
 			b.reportWarning(at.dir.join(name), legacy)

@@ -3,10 +3,11 @@ package snapshot
 import (
 	"fmt"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"gotong/storage/filename"
 )
 
 // newFilter makes the filter of a path that is backed up or restored; there tells
@@ -38,7 +39,7 @@ func namesOf(root string) (names []string) {
 		real = root
 	}
 	for _, name := range []string{root, real} {
-		if name = strings.TrimSuffix(filepath.ToSlash(name), "/"); name != "" && !slices.Contains(names, name) {
+		if name = strings.TrimSuffix(filename.InTree(name), "/"); name != "" && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}
@@ -47,10 +48,10 @@ func namesOf(root string) (names []string) {
 
 // readRules reads lines; first is the number of the first one.
 func (l *lineReader) readRules(lines []string, first int) (rules, error) {
-	out := rules{fold: foldNames}
+	out := rules{fold: filename.Local.AnyCase}
 	for i, line := range lines {
 		for _, text := range l.readLine(line) {
-			if r, ok := parseRule(text); ok {
+			if r, ok := parseRule(out.inOneCase(text)); ok {
 				r.line = first + i
 				out.list = append(out.list, r)
 			}
@@ -94,7 +95,7 @@ func isHashName(line string) bool {
 func (l *lineReader) readPath(line string) []string {
 	if rest, ok := strings.CutPrefix(line, "~/"); ok && l.there != nil && !l.there("~") {
 		if home, err := os.UserHomeDir(); err == nil {
-			line = strings.TrimSuffix(filepath.ToSlash(home), "/") + "/" + rest
+			line = strings.TrimSuffix(filename.InTree(home), "/") + "/" + rest
 		}
 	}
 	here := false
@@ -102,8 +103,9 @@ func (l *lineReader) readPath(line string) []string {
 		line, here = strings.TrimLeft(line[2:], "/"), true
 	}
 	for _, root := range l.roots {
-		if rest, ok := strings.CutPrefix(line, root+"/"); ok {
-			return []string{"/" + rest}
+		if strings.HasPrefix(filename.Local.Key(line), filename.Local.Key(root)+"/") {
+			names := strings.SplitN(line, "/", strings.Count(root, "/")+2)
+			return []string{"/" + names[len(names)-1]}
 		}
 	}
 	for _, root := range l.roots {
@@ -165,7 +167,7 @@ func restBelow(pattern, above []string) (out []string) {
 		case pattern[p] == "**":
 			match(p+1, a)
 			match(p, a+1)
-		case pattern[p] == above[a] || matchWild(pattern[p], above[a], false, foldNames):
+		case pattern[p] == above[a] || matchWild(pattern[p], above[a], false, filename.Local.AnyCase):
 			match(p+1, a+1)
 		}
 	}
@@ -178,7 +180,7 @@ func restBelow(pattern, above []string) (out []string) {
 func (f *filter) markUsed(path string, dir bool) {
 	for _, list := range []*rules{&f.options, &f.files} {
 		for i := range list.list {
-			if r := &list.list[i]; !f.used[r.line] && r.matches(path, dir, list.fold) {
+			if r := &list.list[i]; !f.used[r.line] && r.matches(list.inOneCase(path), dir, list.fold) {
 				f.used[r.line] = true
 			}
 		}
@@ -201,7 +203,7 @@ func (b *backup) unusedRules() (out []string) {
 // thereIn tells whether a directory has an entry.
 func thereIn(dir string) func(string) bool {
 	return func(name string) bool {
-		_, err := os.Lstat(path.Join(dir, name))
+		_, err := os.Lstat(filepath.Join(dir, name))
 		return err == nil
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"gotong/storage/filename"
 )
 
 // TestExcludesAsPeopleMeanThem: whole paths, in whatever way they are written,
@@ -13,7 +15,7 @@ func TestExcludesAsPeopleMeanThem(t *testing.T) {
 	v, _ := newVault(t)
 	base, err := filepath.EvalSymlinks(t.TempDir())
 	must(t, err)
-	t.Setenv("HOME", base+"/home/me")
+	setHome(t, base+"/home/me")
 	src := base + "/home/me/nas"
 	all := []string{"#recycle/old", "cache/c", "deep/cache/d", "keep", "nas2/cache/e"}
 	for _, name := range all {
@@ -26,6 +28,9 @@ func TestExcludesAsPeopleMeanThem(t *testing.T) {
 		"/*/cache": {"deep/cache/d", "nas2/cache/e"}, "deep/cache": {"deep/cache/d"}, "cache": {"cache/c", "deep/cache/d", "nas2/cache/e"}, "nas2/cache": {"nas2/cache/e"},
 		"# recycle": nil, src: nil, base + "/home/*": nil, "nas": nil, "Keep": nil, "me/cache": nil, "/nas/cache": nil, "other/cache": nil, "~": nil,
 	} {
+		if line == "Keep" && filename.Local.AnyCase {
+			gone = []string{"keep"}
+		}
 		list := filepath.Join(t.TempDir(), "list")
 		write(t, list, []byte("# a comment\n\n"+line+"\n#disabled\n"))
 		for from, options := range map[string]BackupOptions{"option": {Exclude: []string{line}}, "file": {ExcludeFrom: []string{list}}} {
@@ -52,7 +57,7 @@ func TestExcludesAsPeopleMeanThem(t *testing.T) {
 		}
 	}
 	// A path through a link has two names.
-	must(t, os.Symlink(src, base+"/short"))
+	symlink(t, src, base+"/short")
 	for _, line := range []string{base + "/short/cache", src + "/cache", "short/cache", "nas/cache"} {
 		s := backUpWith(t, v, BackupOptions{Paths: []string{base + "/short"}, Exclude: []string{line}})
 		if got := pathsOf(t, v, base+"/short"); slices.Contains(got, "cache/c") || len(s.Unused) > 0 {
@@ -76,7 +81,7 @@ func TestNewlyLeftOut(t *testing.T) {
 	}
 	waitUntilSettled(t, src)
 	run := func(exclude ...string) (out []string) {
-		backUpWith(t, v, BackupOptions{Paths: []string{src}, Exclude: exclude, LeftOut: func(path string) { out = append(out, path[len(src):]) }})
+		backUpWith(t, v, BackupOptions{Paths: []string{src}, Exclude: exclude, LeftOut: func(path string) { out = append(out, filepath.ToSlash(path[len(src):])) }})
 		return out
 	}
 	if out := run("new.tmp"); len(out) > 0 {
@@ -91,7 +96,7 @@ func TestNewlyLeftOut(t *testing.T) {
 	run()
 	write(t, src+"/a/cache/.skip", nil)
 	var out []string
-	backUpWith(t, v, BackupOptions{Paths: []string{src}, ExcludeIfPresent: []string{".skip"}, LeftOut: func(path string) { out = append(out, path[len(src):]) }})
+	backUpWith(t, v, BackupOptions{Paths: []string{src}, ExcludeIfPresent: []string{".skip"}, LeftOut: func(path string) { out = append(out, filepath.ToSlash(path[len(src):])) }})
 	if !slices.Equal(out, []string{"/a/cache/x", "/a/cache/y"}) {
 		t.Errorf("with a tag: %q", out)
 	}

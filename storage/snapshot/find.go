@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"hash/maphash"
+	"slices"
 
 	vaultv1 "gotong/proto/vault/v1"
+	"gotong/storage/filename"
 	"gotong/storage/vault"
 )
 
@@ -16,7 +18,7 @@ type FindOptions struct {
 	// Patterns are lines of gitignore, relative to "/": "*.jpg" in any directory,
 	// "/home/me/**/2024". An entry that one matches is found.
 	Patterns []string
-	// IgnoreCase takes ASCII letters in either case.
+	// IgnoreCase takes letters in either case, as is always done on Windows and macOS.
 	IgnoreCase bool
 	// Changed leaves out what is in a directory that is as in a newer snapshot. Then a search
 	// of all snapshots takes little longer than one of the newest.
@@ -61,7 +63,7 @@ type Found struct {
 // Find calls fn with each entry that matches, snapshot by snapshot, newest
 // first. Errors: ErrPattern, those of the vault, that of fn.
 func Find(ctx context.Context, v *vault.Vault, options FindOptions, fn func(Found) error) error {
-	wanted, err := parseRules(options.Patterns, options.IgnoreCase)
+	wanted, err := parseRules(options.Patterns, options.IgnoreCase || filename.Local.AnyCase || slices.ContainsFunc(options.Patterns, filename.IsWindows))
 	if err != nil {
 		return err
 	}

@@ -111,7 +111,7 @@ func TestHostileSnapshotStaysInside(t *testing.T) {
 			}
 			for _, dir := range []string{place, outside} {
 				err := filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {
-					if !d.IsDir() && (!strings.HasPrefix(path, target+"/") || d.Type().IsRegular() && name != "out of order") {
+					if !d.IsDir() && (!strings.HasPrefix(path, target+string(filepath.Separator)) || d.Type().IsRegular() && name != "out of order") {
 						t.Errorf("%s was written", path)
 					}
 					return err

@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"runtime"
 	"strings"
 	"unicode/utf8"
 
 	"gotong/grid/disk"
 	"gotong/grid/textfile"
+	"gotong/storage/filename"
 )
 
 // DefaultIgnoreFile is the name of files inside the trees that say what of
@@ -25,10 +25,6 @@ const (
 
 // ErrPattern says that patterns cannot be used.
 var ErrPattern = errors.New("patterns cannot be used")
-
-// foldNames: file systems here usually take names that differ in case only for
-// the same, and so does git.
-const foldNames = runtime.GOOS == "windows" || runtime.GOOS == "darwin"
 
 // rule is one line of gitignore.
 type rule struct {
@@ -123,12 +119,20 @@ type rules struct {
 	fold bool
 }
 
+// inOneCase prepares a pattern or a path for matching, which folds ASCII only.
+func (r *rules) inOneCase(text string) string {
+	if r.fold {
+		return filename.FoldBeyondASCII(text)
+	}
+	return text
+}
+
 // parseRules reads lines.
 func parseRules(lines []string, fold bool) (rules, error) {
 	out := rules{fold: fold}
 	for _, line := range lines {
 		for _, spelling := range lineSpellings(line) {
-			if r, ok := parseRule(spelling); ok {
+			if r, ok := parseRule(out.inOneCase(spelling)); ok {
 				out.list = append(out.list, r)
 			}
 		}
@@ -150,12 +154,16 @@ func parseRuleFile(text []byte, fold bool) (rules, error) {
 
 // lineSpellings returns the names that a line may mean. Names on disks need not be UTF-8; a
 // line that is not counts in the code page of western Windows too, since that is how
-// editors there save it.
+// editors there save it. Accents count in both ways of writing them, since macOS has the other.
 func lineSpellings(line string) []string {
-	if utf8.ValidString(line) {
+	line = filename.Local.Pattern(line)
+	switch {
+	case !utf8.ValidString(line):
+		return []string{line, textfile.FromWindows1252(line)}
+	case strings.Contains(line, "["): // in a class, the letter would match without its accent
 		return []string{line}
 	}
-	return []string{line, textfile.FromWindows1252(line)}
+	return filename.Spellings(line)
 }
 
 // splitLines returns the lines of a file of patterns.
@@ -179,6 +187,7 @@ func splitLines(text []byte) ([]string, error) {
 
 // decideEntry says what the rules make of an entry: left out or not, or nothing.
 func (r *rules) decideEntry(path string, dir bool) (out, decided bool) {
+	path = r.inOneCase(path)
 	for i := len(r.list) - 1; i >= 0; i-- {
 		if r.list[i].matches(path, dir, r.fold) {
 			return !r.list[i].negated, true
@@ -190,6 +199,7 @@ func (r *rules) decideEntry(path string, dir bool) (out, decided bool) {
 // mayDecideBelow reports whether a rule can match something below a directory,
 // given with a slash behind.
 func (r *rules) mayDecideBelow(dir string) bool {
+	dir = r.inOneCase(dir)
 	for i := range r.list {
 		rule := &r.list[i]
 		known := rule.pattern[:rule.literal]

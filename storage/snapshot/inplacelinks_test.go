@@ -31,9 +31,9 @@ func TestInPlaceThroughLinks(t *testing.T) {
 	must(t, os.Link(base+"/disk/home/me/photos/p", base+"/disk/home/me/photos/twin"))
 	links := map[string]string{"home": "disk/home", "disk/home/me/films": base + "/big/films", "disk/home/me/.bashrc": "../../../dotfiles/bashrc"}
 	for name, to := range links {
-		must(t, os.Symlink(to, filepath.Join(base, name)))
+		symlink(t, to, filepath.Join(base, name))
 	}
-	must(t, os.Symlink(base+"/big", base+"/disk/home/me/photos/inner")) // one of the snapshot's own
+	symlink(t, base+"/big", base+"/disk/home/me/photos/inner") // one of the snapshot's own
 	paths := []string{base + "/home/me/photos", base + "/home/me/films", base + "/home/me/.bashrc"}
 	backUp(t, v, paths...)
 	spoil := func() {
@@ -66,10 +66,10 @@ func TestInPlaceThroughLinks(t *testing.T) {
 		}
 	}
 	spoil()
-	_, said := restoreInto(t, v, "/", RestoreOptions{Delete: true, DryRun: true})
-	_, did := restoreInto(t, v, "/", RestoreOptions{Delete: true, Verify: true})
+	_, said := restoreInto(t, v, InPlace, RestoreOptions{Delete: true, DryRun: true})
+	_, did := restoreInto(t, v, InPlace, RestoreOptions{Delete: true, Verify: true})
 	check("from /", false)
-	delete(did, strings.TrimPrefix(base, "/")+"/home/me/photos/twin") // a dry run finds it linked already
+	delete(did, filepath.Join(base, "home/me/photos/twin")) // a dry run finds it linked already
 	if !slices.Equal(only(said, ActionUnchanged), only(did, ActionUnchanged)) {
 		t.Errorf("said %q, did %q", only(said, ActionUnchanged), only(did, ActionUnchanged))
 	}
@@ -92,7 +92,7 @@ func TestLinksElsewhereAreNotFollowed(t *testing.T) {
 	write(t, base+"/home/me/f", []byte("f"))
 	backUp(t, v, base+"/home/me")
 	target, outside := t.TempDir(), t.TempDir()
-	must(t, os.Symlink(outside, target+"/home"))
+	symlink(t, outside, target+"/home")
 	var skipped []string
 	restoreInto(t, v, target, RestoreOptions{Path: base, Delete: true, Skipped: func(path string, _ error) { skipped = append(skipped, path) }})
 	if to, err := os.Readlink(target + "/home"); err != nil || to != outside || len(skipped) == 0 {
@@ -114,7 +114,7 @@ func TestLinksInsideAreNotFollowed(t *testing.T) {
 	write(t, outside+"/deep/precious", []byte("precious"))
 	backUp(t, v, src)
 	must(t, os.RemoveAll(src+"/current"))
-	must(t, os.Symlink(outside, src+"/current"))
+	symlink(t, outside, src+"/current")
 	for _, at := range []string{src + "/current", src + "/current/deep"} {
 		_, err := Restore(t.Context(), v, vault.Latest, at, RestoreOptions{Path: at, Delete: true})
 		if !errors.Is(err, ErrTarget) || !errors.Is(err, errLink) {
@@ -139,7 +139,7 @@ func TestLinksInsideAreNotFollowed(t *testing.T) {
 func TestDeleteSparesWhatIsExcluded(t *testing.T) {
 	v, _ := newVault(t)
 	home := t.TempDir()
-	t.Setenv("HOME", home)
+	setHome(t, home)
 	src := home + "/src"
 	write(t, src+"/a", []byte("a"))
 	backUp(t, v, src)
@@ -147,7 +147,7 @@ func TestDeleteSparesWhatIsExcluded(t *testing.T) {
 		write(t, src+"/"+name, []byte(name))
 	}
 	var skipped []string
-	restoreInto(t, v, "/", RestoreOptions{Delete: true, Exclude: []string{"*.log", "~/src/drafts"}, Skipped: func(path string, err error) { skipped = append(skipped, err.Error()) }})
+	restoreInto(t, v, InPlace, RestoreOptions{Delete: true, Exclude: []string{"*.log", "~/src/drafts"}, Skipped: func(path string, err error) { skipped = append(skipped, err.Error()) }})
 	for name, want := range map[string]bool{"new/x.log": true, "new/y": true, "drafts/z": true, "gone": false} {
 		if _, err := os.Lstat(src + "/" + name); (err == nil) != want {
 			t.Errorf("%s: %v", name, err)

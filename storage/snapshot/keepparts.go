@@ -59,7 +59,7 @@ func FindMissing(ctx context.Context, v *vault.Vault, s vault.Snapshot) (missing
 	}
 	defer reader.Close()
 	for _, path := range s.Paths {
-		node, err := FindNode(reader, s.Root, path)
+		node, err := FindNode(reader, &s, path)
 		if err != nil && !errors.Is(err, ErrNoPath) {
 			return nil, err
 		}

@@ -132,7 +132,7 @@ func replaceLink(file string, dir *destDir, name string) error {
 	}
 	// When both names are the same file already, a rename does nothing and
 	// leaves the temporary one.
-	err = dir.root.Rename(temporary, name)
+	err = renameOver(dir.root, temporary, name)
 	if rest := dir.root.Remove(temporary); rest != nil && !errors.Is(rest, fs.ErrNotExist) {
 		err = errors.Join(err, rest)
 	}

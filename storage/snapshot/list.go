@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -72,64 +71,20 @@ func (t *tree) eachEntry(dir *vaultv1.Node, fn func(*vaultv1.Node) error) error 
 	return EachEntry(t.reader, dir, fn)
 }
 
-// findNode returns the node at a path and the path, clean.
+// findNode returns the node at a path of any system, and the path as the tree spells it.
 func (t *tree) findNode(at string) (node *vaultv1.Node, clean string, err error) {
-	root := rootNode(t.snapshot.Root)
+	return findIn(&t.snapshot, t.rootNode(), at, lister(t.eachEntry).findEntry)
+}
+
+func (t *tree) rootNode() *vaultv1.Node {
 	if t.newest != nil {
-		root = t.newest.top
+		return t.newest.top
 	}
-	node, err = findBelow(root, at, t.eachEntry)
-	return node, path.Clean("/" + filepath.ToSlash(at)), err
+	return rootNode(t.snapshot.Root)
 }
 
 func rootNode(root vault.Ref) *vaultv1.Node {
 	return &vaultv1.Node{Type: vaultv1.Node_DIRECTORY, Content: root.Proto()}
-}
-
-// FindNode returns the node at a path of the tree whose "/" has the listing root;
-// the node of "/" has no name. The error is ErrNoPath, or that of reading.
-func FindNode(reader *vault.Reader, root vault.Ref, at string) (*vaultv1.Node, error) {
-	return findBelow(rootNode(root), at, func(dir *vaultv1.Node, fn func(*vaultv1.Node) error) error { return EachEntry(reader, dir, fn) })
-}
-
-// lister calls a function with each entry of a directory.
-type lister func(dir *vaultv1.Node, fn func(*vaultv1.Node) error) error
-
-func findBelow(node *vaultv1.Node, at string, each lister) (*vaultv1.Node, error) {
-	for name := range strings.SplitSeq(path.Clean("/" + filepath.ToSlash(at))[1:], "/") {
-		if name == "" {
-			break
-		}
-		child, err := findEntry(each, node, name)
-		if err != nil {
-			return nil, err
-		}
-		if child == nil {
-			return nil, fmt.Errorf("%w: %q", ErrNoPath, at)
-		}
-		node = child
-	}
-	return node, nil
-}
-
-// errFound ends a search.
-var errFound = errors.New("found")
-
-func findEntry(each lister, dir *vaultv1.Node, name string) (found *vaultv1.Node, err error) {
-	if dir.Type != vaultv1.Node_DIRECTORY {
-		return nil, nil
-	}
-	err = each(dir, func(n *vaultv1.Node) error {
-		if string(n.Name) == name {
-			found = n
-			return errFound
-		}
-		return nil
-	})
-	if errors.Is(err, errFound) {
-		err = nil
-	}
-	return found, err
 }
 
 // EachEntry calls fn with each entry of a directory, by rising bytes of the names.
@@ -193,9 +148,9 @@ func ListEverything(ctx context.Context, v *vault.Vault, at string, recursive bo
 // list is List for an open tree, which it closes.
 func (t *tree) list(at string, recursive bool, fn func(Entry) error) error {
 	defer t.reader.Close()
-	each, from, root := t.eachEntry, &t.snapshot, rootNode(t.snapshot.Root)
+	each, from := lister(t.eachEntry), &t.snapshot
 	if t.newest != nil {
-		from, root = new(vault.Snapshot), t.newest.top
+		from = new(vault.Snapshot)
 		each = func(dir *vaultv1.Node, fn func(*vaultv1.Node) error) error {
 			return t.newest.eachEntryFrom(dir, func(n *vaultv1.Node, s vault.Snapshot) error {
 				*from = s
@@ -208,11 +163,13 @@ func (t *tree) list(at string, recursive bool, fn func(Entry) error) error {
 		e.Snapshot = from.ID
 		return fn(e)
 	}
-	node, err := findBelow(root, at, each)
+	node, full, err := findIn(&t.snapshot, t.rootNode(), at, each.findEntry)
+	if err == nil && full != at && !isDir(node) { // the search for another spelling has passed it, so from is wrong
+		node, _, err = findIn(&t.snapshot, t.rootNode(), full, each.findEntry)
+	}
 	if err != nil {
 		return err
 	}
-	full := path.Clean("/" + filepath.ToSlash(at))
 	switch {
 	case node.Type != vaultv1.Node_DIRECTORY:
 		return send(full, node)

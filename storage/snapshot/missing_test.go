@@ -44,7 +44,7 @@ func TestMissingPathLeavesNothing(t *testing.T) {
 		t.Errorf("looked up: missing %q, %v", found, err)
 	}
 	write(t, mount+"/m", []byte("m")) // it is back
-	restoreInto(t, v, "/", RestoreOptions{Delete: true})
+	restoreInto(t, v, InPlace, RestoreOptions{Delete: true})
 	if _, err := os.Lstat(base + "/media"); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the restore made a directory for what was away: %v", err)
 	}
@@ -64,7 +64,7 @@ func TestUnreadableFileIsMissing(t *testing.T) {
 	write(t, base+"/f", []byte("f"))
 	write(t, base+"/locked file", []byte("g"))
 	s := backUpWith(t, v, BackupOptions{Paths: []string{base + "/f", base + "/locked file"}, openSource: openShare(new(bool)), Skipped: func(string, error) {}})
-	if !slices.Equal(s.Snapshot.Missing, []string{base + "/locked file"}) {
+	if !slices.Equal(s.Snapshot.Missing, []string{filepath.Join(base, "locked file")}) {
 		t.Errorf("missing %q", s.Snapshot.Missing)
 	}
 }

@@ -2,12 +2,11 @@ package snapshot
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
-	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -15,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	vaultv1 "gotong/proto/vault/v1"
+	"gotong/storage/filename"
 	"gotong/storage/vault"
 )
 
@@ -33,7 +33,7 @@ type newestTree struct {
 // newestPart is what one snapshot has of the newest state.
 type newestPart struct {
 	snapshot vault.Snapshot
-	paths    *rootTree
+	paths    []string // as the snapshot lists them
 }
 
 // layer is a directory as one snapshot has it.
@@ -41,6 +41,8 @@ type layer struct {
 	node *vaultv1.Node
 	part int
 	way  *rootTree // nil if all of it counts, else the paths that do
+	// drive has the names of the directories that lead to node in a snapshot without drives.
+	drive []string
 }
 
 // openNewest opens the newest state of everything. The caller closes the reader.
@@ -60,14 +62,34 @@ func openNewest(ctx context.Context, v *vault.Vault) (*tree, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &tree{reader: reader, newest: &newestTree{reader: reader, parts: parts, top: &vaultv1.Node{Type: vaultv1.Node_DIRECTORY}}}
+	var every vault.Snapshot
+	for _, part := range parts {
+		every.Paths = append(every.Paths, part.paths...)
+	}
+	return mergeParts(reader, parts, every), nil
+}
+
+// mergeParts returns the one tree that parts make, which are given newest first. It has all
+// paths of Windows below their drives.
+func mergeParts(reader *vault.Reader, parts []newestPart, as vault.Snapshot) *tree {
 	var layers []layer
 	for i, part := range parts {
-		t.snapshot.Paths = append(t.snapshot.Paths, part.paths.slashedPaths("/")...)
-		layers = append(layers, layer{rootNode(part.snapshot.Root), i, part.paths}.inside())
+		ways := map[string]*rootTree{} // by the drive that the snapshot leaves out
+		for _, p := range part.paths {
+			drive := ""
+			if part.snapshot.WithoutDrives {
+				drive, _ = filename.CutVolume(p)
+			}
+			ways[drive] = cmp.Or(ways[drive], &rootTree{})
+			ways[drive].addPath(p)
+		}
+		for drive, way := range ways {
+			layers = append(layers, layer{rootNode(part.snapshot.Root), i, way, strings.Split(drive, "/")[1:]}.inside())
+		}
 	}
-	t.newest.layers = map[*vaultv1.Node][]layer{t.newest.top: layers}
-	return t, nil
+	top := &vaultv1.Node{Type: vaultv1.Node_DIRECTORY}
+	as.WithoutDrives = false
+	return &tree{as, reader, &newestTree{reader: reader, parts: parts, top: top, layers: map[*vaultv1.Node][]layer{top: layers}}}
 }
 
 // backedUp is a path as one set, or as no set, backs it up.
@@ -107,20 +129,20 @@ func newestParts(all []vault.Snapshot, findMissing func(vault.Snapshot) ([]strin
 				return nil, err
 			}
 		}
-		part := newestPart{s, &rootTree{}}
+		part := newestPart{snapshot: s}
 		for _, p := range paths {
 			b := backedUp{s.Set, p}
 			before, lacks := have[b], s.Unrestored || slices.Contains(s.Missing, p)
 			if before.part && lacks {
 				continue
 			}
-			part.paths.addBackedUp(p)
+			part.paths = append(part.paths, p)
 			have[b] = given{whole: !lacks, part: lacks}
 			if lacks && !before.part {
 				sought = append(sought, b)
 			}
 		}
-		if !part.paths.backUp && len(part.paths.children) == 0 {
+		if len(part.paths) == 0 {
 			continue
 		}
 		out = append(out, part)
@@ -134,26 +156,14 @@ func newestParts(all []vault.Snapshot, findMissing func(vault.Snapshot) ([]strin
 	return out, nil
 }
 
-// addBackedUp adds a path as a snapshot lists it. The paths of another system are not
-// understood: then all of the snapshot counts.
-func (t *rootTree) addBackedUp(p string) {
-	p = path.Clean(filepath.ToSlash(p[len(filepath.VolumeName(p)):]))
-	if p == "/" || !path.IsAbs(p) {
-		t.backUp = true
-		return
+// entries returns the listing of the layer.
+func (l layer) entries(reader *vault.Reader) iter.Seq2[*vaultv1.Node, error] {
+	if len(l.drive) == 0 {
+		return listingOf(reader, l.node)
 	}
-	t.addSlashed(p)
-}
-
-// slashedPaths returns the paths of a tree that is below a directory.
-func (t *rootTree) slashedPaths(at string) (out []string) {
-	if t.backUp {
-		return []string{at}
+	return func(yield func(*vaultv1.Node, error) bool) {
+		yield(&vaultv1.Node{Name: []byte(l.drive[0]), Type: vaultv1.Node_DIRECTORY, Mode: 0o755, Content: l.node.Content, System: vaultv1.Node_WINDOWS}, nil)
 	}
-	for _, child := range t.children {
-		out = append(out, child.slashedPaths(path.Join(at, child.name))...)
-	}
-	return out
 }
 
 // inside returns the layer without its paths if all of it counts.
@@ -167,13 +177,13 @@ func (l layer) inside() layer {
 // below returns the layer of an entry, or false if the entry does not count.
 func (l layer) below(n *vaultv1.Node) (layer, bool) {
 	if l.way == nil {
-		return layer{n, l.part, nil}, true
+		return layer{node: n, part: l.part}, true
 	}
 	i, found := slices.BinarySearchFunc(l.way.children, string(n.Name), func(c *rootTree, name string) int { return strings.Compare(c.name, name) })
 	if !found {
 		return layer{}, false
 	}
-	return layer{n, l.part, l.way.children[i]}.inside(), true
+	return layer{n, l.part, l.way.children[i], l.drive[min(1, len(l.drive)):]}.inside(), true
 }
 
 // readFrom lets a directory that was handed out be read as often as top: a restore of it
@@ -204,7 +214,7 @@ func (t *newestTree) eachEntryFrom(dir *vaultv1.Node, fn func(*vaultv1.Node, vau
 	all := -1 // the newest layer with a complete listing: what only older ones have was deleted
 	var lost error
 	for i, l := range layers {
-		pull, stop := iter.Pull2(listingOf(t.reader, l.node))
+		pull, stop := iter.Pull2(l.entries(t.reader))
 		defer stop()
 		next[i] = func() (err error) {
 			if heads[i], err, _ = pull(); err != nil && !mustStop(err) {

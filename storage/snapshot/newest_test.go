@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"gotong/storage"
+	"gotong/storage/filename"
 	"gotong/storage/vault"
 )
 
@@ -20,12 +21,12 @@ func everythingIn(t *testing.T, v *vault.Vault, base string) map[string]string {
 	s, err := RestoreEverything(t.Context(), v, target, RestoreOptions{Verify: true, Skipped: func(path string, err error) { t.Errorf("%s: %v", path, err) }})
 	must(t, err)
 	out := map[string]string{}
-	must(t, filepath.WalkDir(target+base, func(path string, d os.DirEntry, err error) error {
+	must(t, filepath.WalkDir(target+filename.InTree(base), func(path string, d os.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}
 		text, err := os.ReadFile(path)
-		out[strings.TrimPrefix(path, target+base+"/")] = string(text)
+		out[filepath.ToSlash(path[len(target+filename.InTree(base))+1:])] = string(text)
 		return err
 	}))
 	if s.Files != uint64(len(out)) || s.Verified != s.Files {
@@ -35,7 +36,7 @@ func everythingIn(t *testing.T, v *vault.Vault, base string) map[string]string {
 	must(t, ListEverything(t.Context(), v, base, true, func(e Entry) error {
 		if e.Type == "file" {
 			listed++
-			if text, ok := out[strings.TrimPrefix(e.Path, base+"/")]; !ok || uint64(len(text)) != e.Size {
+			if text, ok := out[strings.TrimPrefix(e.Path, filename.InTree(base)+"/")]; !ok || uint64(len(text)) != e.Size {
 				t.Errorf("%s with %d bytes is listed and not restored", e.Path, e.Size)
 			}
 		}
@@ -155,9 +156,9 @@ func TestEverythingKeepsHardLinksApart(t *testing.T) {
 	_, err := RestoreEverything(t.Context(), v, target, RestoreOptions{})
 	must(t, err)
 	for _, dir := range []string{"one", "two"} {
-		a, errA := os.Stat(target + base + "/" + dir + "/a")
-		b, errB := os.Stat(target + base + "/" + dir + "/b")
-		text, err := os.ReadFile(target + base + "/" + dir + "/b")
+		a, errA := os.Stat(target + filename.InTree(base) + "/" + dir + "/a")
+		b, errB := os.Stat(target + filename.InTree(base) + "/" + dir + "/b")
+		text, err := os.ReadFile(target + filename.InTree(base) + "/" + dir + "/b")
 		if must(t, errors.Join(errA, errB, err)); !os.SameFile(a, b) || string(text) != dir {
 			t.Errorf("%s: %q, one file: %v", dir, text, os.SameFile(a, b))
 		}
@@ -182,7 +183,7 @@ func TestEverythingWithLostData(t *testing.T) {
 	target, skipped := t.TempDir(), 0
 	s, err := RestoreEverything(t.Context(), v, target, RestoreOptions{Skipped: func(string, error) { skipped++ }})
 	must(t, err)
-	text, err := os.ReadFile(target + base + "/new/a")
+	text, err := os.ReadFile(target + filename.InTree(base) + "/new/a")
 	if must(t, err); string(text) != "new" || s.Lost == 0 || skipped == 0 {
 		t.Errorf("%q restored, %d lost, %d skipped", text, s.Lost, skipped)
 	}
@@ -207,14 +208,14 @@ func TestNewestParts(t *testing.T) {
 		"not restored yet after recovery":   {[]vault.Snapshot{made(1, "s", nil, "/a"), made(2, "s", nil, "/a"), unrestored(made(3, "s", nil, "/a")), unrestored(made(4, "s", nil, "/a"))}, []string{"4 /a", "2 /a"}},
 		"an earlier version, path away":     {[]vault.Snapshot{old(made(1, "s", nil, "/a")), old(made(2, "s", nil, "/a", "/gone"))}, []string{"2 /a /gone"}},
 		"all of a machine":                  {[]vault.Snapshot{made(1, "", nil, "/"), made(2, "", nil, "/a")}, []string{"2 /a", "1 /"}},
-		"paths of a system with its drives": {[]vault.Snapshot{made(1, "", nil, `C:\Users`)}, []string{"1 /"}},
+		"paths of a system with its drives": {[]vault.Snapshot{made(1, "", nil, `C:\Users`)}, []string{`1 C:\Users`}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			parts, err := newestParts(c.all, func(s vault.Snapshot) ([]string, error) { return []string{"/gone"}, nil })
 			must(t, err)
 			var got []string
 			for _, p := range parts {
-				got = append(got, strings.Join(append([]string{string('0' + rune(p.snapshot.ID[0]))}, p.paths.slashedPaths("/")...), " "))
+				got = append(got, strings.Join(append([]string{string('0' + rune(p.snapshot.ID[0]))}, slices.Sorted(slices.Values(p.paths))...), " "))
 			}
 			if !slices.Equal(got, c.want) {
 				t.Errorf("got %q, want %q", got, c.want)

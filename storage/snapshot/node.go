@@ -3,11 +3,9 @@ package snapshot
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 	"math"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -29,9 +27,6 @@ const (
 )
 
 const modeBits = 0o7777
-
-// ErrName says that a name cannot be given to a file on this system.
-var ErrName = errors.New("no file can have this name here")
 
 // encodeNode appends a node behind its length.
 func encodeNode(b []byte, n *vaultv1.Node) ([]byte, error) {
@@ -100,14 +95,6 @@ func parseNode(b []byte) (*vaultv1.Node, error) {
 func checkName(name string) error {
 	if name == "" || name == "." || name == ".." || len(name) > maxNameBytes || strings.ContainsAny(name, "/\x00") {
 		return fmt.Errorf("%q is no name of an entry", name)
-	}
-	return nil
-}
-
-// checkLocalName refuses what is not exactly one path element on this system.
-func checkLocalName(name string) error {
-	if !filepath.IsLocal(name) || filepath.Base(name) != name {
-		return fmt.Errorf("%w: %q", ErrName, name)
 	}
 	return nil
 }

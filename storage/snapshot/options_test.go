@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 
 	vaultv1 "gotong/proto/vault/v1"
+	"gotong/storage/filename"
 	"gotong/storage/vault"
 )
 
@@ -23,7 +24,7 @@ import (
 func pathsOf(t testing.TB, v *vault.Vault, at string) (out []string) {
 	t.Helper()
 	must(t, List(context.Background(), v, vault.Latest, at, true, func(e Entry) error {
-		out = append(out, strings.TrimPrefix(e.Path, at+"/"))
+		out = append(out, strings.TrimPrefix(e.Path, strings.TrimSuffix(filename.InTree(at), "/")+"/"))
 		return nil
 	}))
 	return out
@@ -67,7 +68,7 @@ func TestExcludes(t *testing.T) {
 		root := &vaultv1.Node{Type: vaultv1.Node_DIRECTORY, Content: tr.snapshot.Root.Proto()}
 		return walkNodes(tr.reader, root, "/", func(at string, n *vaultv1.Node) error {
 			if isDir(n) {
-				whole[strings.TrimPrefix(at, src)] = n.Whole
+				whole[strings.TrimPrefix(at, filename.InTree(src))] = n.Whole
 			}
 			return nil
 		})
@@ -212,7 +213,7 @@ func (f *changingFile) stat() (meta, error) {
 }
 func (f *changingFile) content() string                           { return fmt.Sprintf("look %d", f.d.looks) }
 func (f *changingFile) Read(p []byte) (int, error)                { return f.r.Read(p) }
-func (f *changingFile) xattrs() ([]*vaultv1.Xattr, error)         { return nil, nil }
+func (f *changingFile) ownXattrs() ([]*vaultv1.Xattr, error)      { return nil, nil }
 func (f *changingFile) seek(int64) error                          { return nil }
 func (f *changingFile) close() error                              { return nil }
 func (f *changingFile) seekData(o, s int64) (int64, int64, error) { return o, s, nil }
@@ -221,7 +222,7 @@ func TestFileThatChangesWhileItIsRead(t *testing.T) {
 	for steady, wantWarned := range map[int]int{2: 0, 3: 0, 100: 1} {
 		v, _ := newVault(t)
 		var warned []string
-		b, err := newBackup(v, BackupOptions{Paths: []string{"/x"}, Warned: func(path string, err error) {
+		b, err := newBackup(v, BackupOptions{Paths: []string{t.TempDir()}, Warned: func(path string, err error) {
 			if !errors.Is(err, ErrChanged) {
 				t.Error(err)
 			}

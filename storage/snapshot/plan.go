@@ -4,7 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
+
+	"google.golang.org/protobuf/proto"
 
 	vaultv1 "gotong/proto/vault/v1"
 	"gotong/storage"
@@ -28,11 +29,12 @@ func (r *restore) planAll(node *vaultv1.Node, made, itself bool) {
 	defer top.endPending()
 	at := destPlace{dir: top, included: len(r.options.Include) == 0}
 	if node.Type != vaultv1.Node_DIRECTORY {
-		r.planEntry(at, node)
+		r.planEntry(at, localize(proto.CloneOf(node), r.namesIn(node)))
 		return
 	}
-	if len(node.Name) > 0 && at.included && (made || itself && r.options.Overwrite == OverwriteAny) {
-		top.node = node // the target is this directory, so it gets its mode and times
+	if len(node.Name) > 0 && at.included && !r.isAboveDrives("") && (made || itself && r.options.Overwrite == OverwriteAny) {
+		top.node = proto.CloneOf(node) // the target is this directory, so it gets its mode and times
+		adaptMetadata(top.node, thisSystem)
 	}
 	r.planDirectory(at, node)
 }
@@ -44,6 +46,7 @@ func (r *restore) planDirectory(at destPlace, node *vaultv1.Node) {
 		err = fmt.Errorf("more than %d directories inside each other", maxDepth)
 	}
 	var extra extras
+	names := r.namesIn(node)
 	if err == nil {
 		extra, err = r.extrasOf(at, node)
 	}
@@ -53,7 +56,7 @@ func (r *restore) planDirectory(at destPlace, node *vaultv1.Node) {
 				return r.ctx.Err()
 			}
 			extra.dropKnown(string(n.Name))
-			r.planEntry(at, n)
+			r.planEntry(at, localize(n, names))
 			return nil
 		})
 	}
@@ -61,7 +64,7 @@ func (r *restore) planDirectory(at destPlace, node *vaultv1.Node) {
 		r.reportSkipped(at.dir.path, fmt.Errorf("listing: %w", err))
 		return
 	}
-	r.removeExtras(at, extra)
+	r.removeExtras(at, extra, names)
 }
 
 // isChosen reports whether an entry is wanted, given whether its directory is, and
@@ -115,18 +118,20 @@ func (r *restore) countTotals(node *vaultv1.Node) (total Progress, err error) {
 }
 
 // planEntry plans one entry of a directory, if it is wanted.
-func (r *restore) planEntry(at destPlace, node *vaultv1.Node) {
-	name, isDir := string(node.Name), node.Type == vaultv1.Node_DIRECTORY
-	rel, some := at.rel+name, false
+func (r *restore) planEntry(at destPlace, entry localEntry) {
+	node, isDir := entry.node, isDir(entry.node)
+	rel, some := at.rel+entry.name, false
 	if at.included, some = r.isChosen(rel, isDir, at.included); !some {
 		return
 	}
-	err := checkLocalName(name)
-	if err == nil && !isDir {
+	var err error
+	switch {
+	case !isDir && r.isAboveDrives(at.dir.path):
+		err = ErrOtherSystem
+	case !isDir:
 		err = at.dir.open()
-	}
-	if err == nil {
-		err = at.dir.claimName(name)
+	case r.wholePaths && at.depth == 0:
+		err = r.checkPlace(r.inSnapshot(entry.name))
 	}
 	if err == nil {
 		switch node.Type {
@@ -142,6 +147,8 @@ func (r *restore) planEntry(at destPlace, node *vaultv1.Node) {
 	}
 	if err != nil {
 		r.leaveOut(at.dir.join(node), err)
+	} else if at.included && entry.name != string(node.Name) {
+		r.reportRenamed(at.dir.join(node), entry.name)
 	}
 }
 
@@ -398,6 +405,3 @@ func (r *restore) planSpecial(dir *destDir, rel string, node *vaultv1.Node) erro
 	}
 	return err
 }
-
-// foldName is the same for names that many file systems take for the same.
-func foldName(name string) string { return strings.ToLower(strings.ToUpper(name)) }

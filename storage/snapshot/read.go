@@ -52,7 +52,7 @@ func (b *backup) readFile(w *vault.Writer, it *item) {
 		case b.ctx.Err() != nil || isGone(err):
 		case it.dir == nil:
 			b.cancel(err)
-		default:
+		case !b.keepEarlier(it, err):
 			b.reportSkipped(it.dir.join(it.name), err)
 		}
 		return
@@ -62,7 +62,7 @@ func (b *backup) readFile(w *vault.Writer, it *item) {
 	}
 	b.files.Add(1)
 	b.bytes.Add(it.encode.Size)
-	if it.seen {
+	if it.earlier != nil {
 		b.changed.Add(1)
 	} else {
 		b.fresh.Add(1)
@@ -72,6 +72,9 @@ func (b *backup) readFile(w *vault.Writer, it *item) {
 // storeFile reads a file and fills in its node. One that changes while it is read is
 // read again; when it changes again the snapshot has what was read last.
 func (b *backup) storeFile(w *vault.Writer, it *item) error {
+	if it.meta.remote {
+		return errRemote
+	}
 	f, err := openWithRetry(it.dir, it.name, it.dir.source.openFile)
 	if err != nil {
 		return err
@@ -109,10 +112,10 @@ func (b *backup) storeOnce(w *vault.Writer, f sourceFile, it *item) (steady bool
 	}
 	began := time.Now()
 	node := it.encode
-	node.Mode, node.Uid, node.Gid = before.mode, before.uid, before.gid
+	node.Mode, node.Uid, node.Gid, node.Attributes = before.mode, before.uid, before.gid, before.attributes
 	node.Mtime, node.MtimeNanos = before.mtime, uint32(before.mtimeNanos)
 	node.Sparse, node.Extents = false, nil
-	node.Xattrs, it.attributes = f.xattrs()
+	node.Xattrs, it.attributes = f.ownXattrs()
 	counted := &countedFile{sourceFile: f, total: &b.read, measuring: &b.measuring}
 	object, err := storeContent(w, counted, before, node)
 	if err != nil {

@@ -1,13 +1,13 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"path"
-	"path/filepath"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -16,6 +16,7 @@ import (
 	"gotong/grid/disk"
 	vaultv1 "gotong/proto/vault/v1"
 	"gotong/storage"
+	"gotong/storage/filename"
 	"gotong/storage/vault"
 )
 
@@ -64,7 +65,12 @@ type RestoreOptions struct {
 	// Skipped, when set, is called for each entry that could not be restored.
 	// The restore goes on without it.
 	Skipped func(path string, err error)
+	// Renamed, when set, is called for each entry that has another name in the target than
+	// in the snapshot: one that this system cannot hold, or that an earlier restore changed.
+	Renamed func(path, nameInSnapshot string)
 	Logger  *slog.Logger // nil discards
+
+	rules filename.Rules // of the target, for tests that imitate another system
 }
 
 // Compare says how a restore finds out whether a file of the target is already
@@ -108,6 +114,9 @@ const (
 type RestoreSummary struct {
 	Snapshot      vault.Snapshot // empty after RestoreEverything, but for Paths
 	Snapshots     int            // after RestoreEverything: how many it came from
+	Path          string         // in the snapshot, of the directory that the target stands for
+	Target        string         // where that is on this machine, for people
+	InPlace       bool           // it was backed up from there
 	Files         uint64         // regular files that are as in the snapshot now
 	Directories   uint64
 	Bytes         uint64 // of the files
@@ -116,17 +125,14 @@ type RestoreSummary struct {
 	Skipped       uint64 // entries that could not be restored
 	Lost          uint64 // of them, those with lost data
 	Unowned       uint64 // entries whose owner or group only root could restore
+	Renamed       uint64 // entries that have another name in the target
 	Verified      uint64 // files that were read again and are right
 	VerifiedBytes uint64
 	Duration      time.Duration
 }
 
-// ErrCollision says that the file system of the target takes two names of the
-// snapshot for the same.
-var ErrCollision = errors.New("another entry has the same name on this file system")
-
 // Restore writes a snapshot (an id, the beginning of one, or vault.Latest) into
-// the directory target, which is made when it is missing; "/" puts everything
+// the directory target, which is made when it is missing; InPlace puts everything
 // back to where it was. What is there already is replaced where it has the same
 // name and differs, else left alone.
 //
@@ -137,13 +143,16 @@ var ErrCollision = errors.New("another entry has the same name on this file syst
 // Entries that cannot be restored are skipped and counted, also those with
 // lost data (storage.ErrLost). When data cannot be had now because too few
 // shards answer, or the disk is full, the restore stops: the error is storage.ErrTooFewShards or that of the disk, and what was
-// finished until then stays. Other errors: ErrNoPath, ErrPattern, ErrTarget.
+// finished until then stays. Other errors: ErrNoPath, ErrPattern, ErrTarget, ErrOtherSystem.
 func Restore(ctx context.Context, v *vault.Vault, name, target string, options RestoreOptions) (RestoreSummary, error) {
 	t, err := openTree(ctx, v, name)
 	if err != nil {
 		return RestoreSummary{}, err
 	}
 	defer t.reader.Close()
+	if target == InPlace && t.snapshot.WithoutDrives {
+		t = mergeParts(t.reader, []newestPart{{t.snapshot, t.snapshot.Paths}}, t.snapshot)
+	}
 	return restoreTree(ctx, t, target, options)
 }
 
@@ -166,24 +175,29 @@ func restoreTree(ctx context.Context, t *tree, target string, options RestoreOpt
 	began := time.Now()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	var err error
 	r := &restore{tree: t, reader: t.reader, ctx: ctx, cancel: cancel, options: options, log: options.Logger,
 		pieces: make(chan piece, aheadPieces), anchors: map[string]*anchor{}, actions: map[string]uint64{}, left: map[string]bool{}}
 	if r.log == nil {
 		r.log = slog.New(slog.DiscardHandler)
 	}
-	there := func(name string) bool {
-		_, _, err := t.findNode(path.Join(filepath.ToSlash(options.Path), name))
-		return err == nil
-	}
-	if r.exclude, err = newFilter(options.Exclude, nil, options.Path, there); err != nil {
-		return RestoreSummary{}, err
-	}
-	if r.include, err = newFilter(options.Include, nil, options.Path, there); err != nil {
-		return RestoreSummary{}, err
-	}
 	node, at, err := t.findNode(options.Path)
 	if err != nil {
+		return RestoreSummary{}, err
+	}
+	there := func(name string) bool {
+		_, _, err := t.findNode(path.Join(at, name))
+		return err == nil
+	}
+	if r.exclude, err = newFilter(options.Exclude, nil, at, there); err != nil {
+		return RestoreSummary{}, err
+	}
+	if r.include, err = newFilter(options.Include, nil, at, there); err != nil {
+		return RestoreSummary{}, err
+	}
+	if !isDir(node) {
+		at = path.Dir(at)
+	}
+	if err := r.setTarget(target, at); err != nil {
 		return RestoreSummary{}, err
 	}
 	if t.newest != nil {
@@ -209,16 +223,12 @@ func restoreTree(ctx context.Context, t *tree, target string, options RestoreOpt
 		})
 		defer counting.Wait()
 	}
-	if !isDir(node) {
-		at = path.Dir(at)
-	}
-	r.base, r.paths, r.target = at[1:], snapshotPathsOf(t.snapshot.Paths), filepath.Clean(target)
-	r.inPlace = filepath.ToSlash(r.target) == at
 	if err := r.run(node); err != nil {
 		cancel(err)
 		return RestoreSummary{}, err
 	}
-	return RestoreSummary{Snapshot: t.snapshot, Files: r.files.Load(), Directories: r.dirs.Load(), Bytes: r.bytes.Load(),
+	return RestoreSummary{Snapshot: t.snapshot, Path: at, Target: r.target, InPlace: r.inPlace, Renamed: r.renamed,
+		Files: r.files.Load(), Directories: r.dirs.Load(), Bytes: r.bytes.Load(),
 		FetchedBytes: r.fetched.Load(), Actions: r.actions, Skipped: r.skipped.Load(), Lost: r.lost.Load(), Unowned: r.unowned.Load(),
 		Verified: r.verified, VerifiedBytes: r.verifiedBytes, Duration: time.Since(began)}, nil
 }
@@ -226,24 +236,25 @@ func restoreTree(ctx context.Context, t *tree, target string, options RestoreOpt
 // restore is one run: one goroutine walks the listings, makes directories,
 // compares what is there and plans pieces; several write them.
 type restore struct {
-	tree    *tree
-	reader  *vault.Reader // of the tree
-	ctx     context.Context
-	cancel  context.CancelCauseFunc
-	options RestoreOptions
-	log     *slog.Logger
-	include filter
-	exclude filter
-	base    string // what the target is in the snapshot, clean and without the slash before it
-	paths   snapshotPaths
-	target  string
-	inPlace bool // the target is where it was in the snapshot
-	never   map[fileID]bool
-	fold    bool // the target takes names that differ in case for the same
-	top     *anchor
-	anchors map[string]*anchor // outside the target, by their place; the walk's
-	pieces  chan piece
-	buf     []byte // the walk's
+	tree       *tree
+	reader     *vault.Reader // of the tree
+	ctx        context.Context
+	cancel     context.CancelCauseFunc
+	options    RestoreOptions
+	log        *slog.Logger
+	include    filter
+	exclude    filter
+	base       string // what the target is in the snapshot, clean and without the slash before it
+	paths      snapshotPaths
+	target     string
+	inPlace    bool // the target is where it was in the snapshot
+	never      map[fileID]bool
+	wholePaths bool           // reports name entries by them
+	rules      filename.Rules // of the target
+	top        *anchor
+	anchors    map[string]*anchor // outside the target, by their place; the walk's
+	pieces     chan piece
+	buf        []byte // the walk's
 
 	files, dirs, bytes, skipped, lost, unowned atomic.Uint64
 	fetched, found                             atomic.Uint64 // bytes: from the vault, and in the target before
@@ -251,6 +262,7 @@ type restore struct {
 
 	reporting sync.Mutex
 	actions   map[string]uint64
+	renamed   uint64
 	left      map[string]bool // what a verification passes over
 }
 
@@ -261,15 +273,16 @@ func (r *restore) run(node *vaultv1.Node) error {
 	}
 	r.top = r.newAnchor(top)
 	defer r.closeAnchors()
-	if top != nil {
-		r.fold = foldsNames(top, r.options.DryRun, r.top.notes)
+	r.rules = cmp.Or(r.options.rules, filename.Local)
+	if top != nil && !r.options.rules.AnyCase && !r.rules.Windows {
+		r.rules.AnyCase = foldsNames(top, r.options.DryRun, r.top.notes)
 	}
 	r.never = neverIDs(r.options.Never)
 	var wg sync.WaitGroup
 	for range min(max(runtime.GOMAXPROCS(0), minWriters), maxWriters) {
 		wg.Go(r.writePieces)
 	}
-	r.planAll(node, made, r.options.Path != "" && filepath.Clean(r.options.Path) == r.target)
+	r.planAll(node, made, r.inPlace)
 	close(r.pieces)
 	wg.Wait()
 	if r.ctx.Err() == nil && r.options.Verify && !r.options.DryRun {
@@ -289,8 +302,11 @@ func (r *restore) closeAnchors() {
 }
 
 // openTarget opens the target, and makes it when it is missing. A dry run
-// returns nil for one that is not there.
+// returns nil for one that is not there; it is also nil above the drives of Windows.
 func (r *restore) openTarget() (root *os.Root, made bool, err error) {
+	if r.isAboveDrives("") {
+		return nil, false, nil
+	}
 	if asked := r.askedAbove(); r.inPlace && asked != "" {
 		root, made, err = r.openInside(asked)
 	} else {
@@ -340,7 +356,7 @@ func (r *restore) reportSkipped(path string, err error) {
 	}
 	r.reporting.Lock()
 	defer r.reporting.Unlock()
-	r.options.Skipped(path, err)
+	r.options.Skipped(r.shownPath(path), err)
 }
 
 // leaveOut is reportSkipped for an entry that is not there afterwards, or as it was: a
@@ -366,7 +382,7 @@ func (r *restore) reportAction(action, path string) {
 	defer r.reporting.Unlock()
 	r.actions[action]++
 	if r.options.Done != nil {
-		r.options.Done(action, path)
+		r.options.Done(action, r.shownPath(path))
 	}
 }
 

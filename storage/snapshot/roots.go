@@ -3,17 +3,17 @@ package snapshot
 import (
 	"fmt"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 
+	"gotong/storage/filename"
 	"gotong/storage/vault"
 )
 
 // rootTree is the paths to back up, as the tree that they make from "/" down.
 type rootTree struct {
 	name     string
-	path     string // on this machine
+	path     string // on this machine; empty above the shares of Windows
 	backUp   bool   // all below is wanted; there are no children then
 	children []*rootTree
 }
@@ -28,29 +28,29 @@ func newRootTree(paths []string) (*rootTree, error) {
 		if !filepath.IsAbs(path) {
 			return nil, fmt.Errorf("path %q is not absolute", path)
 		}
-		top.addPath(filepath.Clean(path))
+		top.addPath(path)
 	}
 	return top, nil
 }
 
+// addPath adds an absolute path of any system.
 func (t *rootTree) addPath(path string) {
-	at := filepath.VolumeName(path)
-	rest := strings.Trim(path[len(at):], string(filepath.Separator))
-	node := t
-	if runtime.GOOS == "windows" && len(t.children) == 0 {
-		t.path = at + t.path
-	}
-	for name := range strings.SplitSeq(rest, string(filepath.Separator)) {
-		if node.backUp {
-			return
+	at, onWindows := "", filename.IsWindows(path)
+	for name := range strings.SplitSeq(filename.InTree(path)[1:], "/") {
+		if t.backUp || name == "" {
+			break
 		}
-		if name == "" {
-			break // the path is "/"
+		at += "/" + name
+		local := at
+		if onWindows {
+			var onDrive bool
+			if local, onDrive = filename.OnWindows(at); !onDrive {
+				local = ""
+			}
 		}
-		at += string(filepath.Separator) + name
-		node = node.childNamed(name, at)
+		t = t.childNamed(name, local)
 	}
-	node.backUp, node.children = true, nil
+	t.backUp, t.children = true, nil
 }
 
 func (t *rootTree) childNamed(name, path string) *rootTree {
@@ -59,14 +59,6 @@ func (t *rootTree) childNamed(name, path string) *rootTree {
 		t.children = slices.Insert(t.children, i, &rootTree{name: name, path: path})
 	}
 	return t.children[i]
-}
-
-// addSlashed adds a path of the snapshot that is nowhere on this machine.
-func (t *rootTree) addSlashed(path string) {
-	for name := range strings.SplitSeq(path[1:], "/") {
-		t = t.childNamed(name, "")
-	}
-	t.backUp = true
 }
 
 // countPaths returns how many paths there are to back up.
@@ -86,22 +78,26 @@ func (t *rootTree) summaryPaths(paths []string) []string {
 	if len(paths) <= vault.MaxSnapshotPaths {
 		return paths
 	}
-	for !t.backUp && len(t.children) == 1 {
-		t = t.children[0]
+	return t.commonDirs()
+}
+
+// commonDirs returns the directory in which all paths are, on Windows one for each drive.
+func (t *rootTree) commonDirs() (out []string) {
+	if t.backUp || len(t.children) > 1 && filepath.IsAbs(t.path) {
+		return []string{t.path}
 	}
-	return []string{t.path}
+	for _, child := range t.children {
+		out = append(out, child.commonDirs()...)
+	}
+	return out
 }
 
 // missingPaths returns those of the snapshot's paths of which something that was
 // asked for held nothing, and mount points in them without their drives.
 func (b *backup) missingPaths() (out []string) {
-	isIn := func(dir, path string) bool {
-		below, err := filepath.Rel(dir, path)
-		return err == nil && filepath.IsLocal(below)
-	}
 	missing := slices.Concat(b.missing, b.unread)
 	for _, path := range b.paths {
-		if slices.ContainsFunc(missing, func(missing string) bool { return isIn(missing, path) || isIn(path, missing) }) {
+		if slices.ContainsFunc(missing, func(missing string) bool { return filename.IsWithin(path, missing) || filename.IsWithin(missing, path) }) {
 			out = append(out, path)
 		}
 	}

@@ -3,11 +3,9 @@ package snapshot
 import (
 	"errors"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-
 	"testing"
 
 	vaultv1 "gotong/proto/vault/v1"
@@ -72,9 +70,9 @@ func attributes(denied *bool) ([]*vaultv1.Xattr, error) {
 	return []*vaultv1.Xattr{{Name: []byte("user.x"), Value: []byte("y")}}, nil
 }
 
-func (s share) xattrs(string) ([]*vaultv1.Xattr, error) { return attributes(s.denied) }
-func (s share) ownXattrs() ([]*vaultv1.Xattr, error)    { return attributes(s.denied) }
-func (f shareFile) xattrs() ([]*vaultv1.Xattr, error)   { return attributes(f.denied) }
+func (s share) xattrs(string) ([]*vaultv1.Xattr, error)  { return attributes(s.denied) }
+func (s share) ownXattrs() ([]*vaultv1.Xattr, error)     { return attributes(s.denied) }
+func (f shareFile) ownXattrs() ([]*vaultv1.Xattr, error) { return attributes(f.denied) }
 
 // TestShares: what has no readable attributes is saved without them, and asked for
 // them again; what is listed and cannot be opened is reported.
@@ -84,16 +82,16 @@ func TestShares(t *testing.T) {
 	for _, name := range []string{"plain", "locked file", "locked dir/f", "dir/inner"} {
 		write(t, src+"/"+name, []byte(name))
 	}
-	must(t, os.Symlink("plain", src+"/link"))
-	must(t, os.Symlink("plain", src+"/locked link"))
+	symlink(t, "plain", src+"/link")
+	symlink(t, "plain", src+"/locked link")
 	waitUntilSettled(t, src)
 	denied := true
 	var skipped, warned []string
 	run := func() BackupSummary {
 		skipped, warned = nil, nil
 		s := backUpWith(t, v, BackupOptions{Paths: []string{src}, openSource: openShare(&denied),
-			Skipped: func(path string, _ error) { skipped = append(skipped, strings.TrimPrefix(path, src)) },
-			Warned:  func(path string, _ error) { warned = append(warned, strings.TrimPrefix(path, src)) }})
+			Skipped: func(path string, _ error) { skipped = append(skipped, filepath.ToSlash(strings.TrimPrefix(path, src))) },
+			Warned:  func(path string, _ error) { warned = append(warned, filepath.ToSlash(strings.TrimPrefix(path, src))) }})
 		slices.Sort(skipped)
 		slices.Sort(warned)
 		return s

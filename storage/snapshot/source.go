@@ -17,6 +17,8 @@ type meta struct {
 	device, inode     uint64
 	names             uint64 // hard links
 	major, minor      uint32 // of a device
+	attributes        uint32 // of Windows, as Node has them
+	remote            bool   // a placeholder: reading it would fetch it from a cloud
 	mayHaveHoles      bool
 }
 
@@ -40,7 +42,7 @@ type sourceDir interface {
 type sourceFile interface {
 	io.Reader
 	stat() (meta, error)
-	xattrs() ([]*vaultv1.Xattr, error)
+	ownXattrs() ([]*vaultv1.Xattr, error)
 	// seekData returns the next offset from off on at which there is data, and
 	// the end of that data; io.EOF when there is none.
 	seekData(off, size int64) (start, end int64, err error)

@@ -95,7 +95,7 @@ func (d *unixDir) xattrs(name string) ([]*vaultv1.Xattr, error) {
 	return attrs, err
 }
 
-func (d *unixDir) ownXattrs() ([]*vaultv1.Xattr, error) { return unixFile(d.fd).xattrs() }
+func (d *unixDir) ownXattrs() ([]*vaultv1.Xattr, error) { return unixFile(d.fd).ownXattrs() }
 
 func (d *unixDir) close() error { return unix.Close(d.fd) }
 
@@ -126,7 +126,7 @@ func (f unixFile) stat() (meta, error) {
 	return metaOf(&st), nil
 }
 
-func (f unixFile) xattrs() ([]*vaultv1.Xattr, error) {
+func (f unixFile) ownXattrs() ([]*vaultv1.Xattr, error) {
 	return readXattrs(
 		func(b []byte) (int, error) { return unix.Flistxattr(int(f), b) },
 		func(attr string, b []byte) (int, error) { return unix.Fgetxattr(int(f), attr, b) })
@@ -162,6 +162,7 @@ func metaOf(st *unix.Stat_t) meta {
 	case unix.S_IFREG:
 		m.kind = vaultv1.Node_FILE
 		m.mayHaveHoles = st.Blocks*512 < st.Size
+		m.remote = isRemote(st)
 	case unix.S_IFDIR:
 		m.kind = vaultv1.Node_DIRECTORY
 	case unix.S_IFLNK:

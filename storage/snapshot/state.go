@@ -65,7 +65,7 @@ func (s fileState) same(now fileState) bool {
 }
 
 func stateOf(m meta) fileState {
-	return fileState{m.size, m.mtime*1e9 + m.mtimeNanos, m.ctime, m.inode, m.mode}
+	return fileState{m.size, m.mtime*1e9 + m.mtimeNanos, m.ctime, m.inode, m.mode | m.attributes*(modeBits+1)}
 }
 
 func appendRecord(b []byte, r *stateRecord) []byte {

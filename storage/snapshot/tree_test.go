@@ -9,7 +9,9 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -17,6 +19,7 @@ import (
 
 	"gotong/grid/gridtest/longtest"
 	"gotong/storage"
+	"gotong/storage/filename"
 	"gotong/storage/vault"
 )
 
@@ -70,7 +73,7 @@ func describe(t errorer, root string) map[string]string {
 			}
 			line += " -> " + target
 		}
-		name := path[len(root):]
+		name := filepath.ToSlash(path[len(root):])
 		lines[name] = line + describeSystem(t, path, name, info, links)
 		return nil
 	})
@@ -101,6 +104,35 @@ func write(t testing.TB, path string, content []byte) {
 	must(t, os.WriteFile(path, content, 0o644))
 }
 
+// makesLinks reports whether symbolic links can be made. Windows wants a right for that,
+// and Wine pretends.
+var makesLinks = sync.OnceValue(func() bool {
+	dir, err := os.MkdirTemp("", "links")
+	if err == nil {
+		defer os.RemoveAll(dir)
+		_ = os.Symlink("to", dir+"/link")
+		_, err = os.Readlink(dir + "/link")
+	}
+	return err == nil || runtime.GOOS != "windows"
+})
+
+// symlink makes a link, or skips the rest of the test.
+func symlink(t testing.TB, target, path string) {
+	t.Helper()
+	if !makesLinks() {
+		t.Skip("this system makes no symbolic links")
+	}
+	must(t, os.Symlink(target, path))
+}
+
+func setHome(t *testing.T, dir string) {
+	t.Setenv("HOME", dir)
+	t.Setenv("USERPROFILE", dir)
+}
+
+// localName returns a name that this system can hold.
+func localName(name string) string { return (&filename.Directory{To: filename.Local}).Claim(name) }
+
 func randomBytes(seed byte, n int) []byte {
 	b := make([]byte, n)
 	_, _ = rand.NewChaCha8([32]byte{seed}).Read(b)
@@ -115,10 +147,12 @@ func TestTreeComesBack(t *testing.T) {
 	write(t, src+"/big", randomBytes(1, 9<<20))
 	write(t, src+"/dir/deeper/text", bytes.Repeat([]byte("again and again "), 50_000))
 	write(t, src+"/"+strings.Repeat("n", 255), []byte("long name"))
-	write(t, src+"/new\nline\t\x1b", []byte("odd name"))
+	write(t, src+"/"+localName("new\nline\t\x1b"), []byte("odd name"))
 	must(t, os.Mkdir(src+"/nothing", 0o700))
-	must(t, os.Symlink("dir/deeper/text", src+"/link"))
-	must(t, os.Symlink("/nowhere/at all", src+"/dangling"))
+	if makesLinks() {
+		symlink(t, "dir/deeper/text", src+"/link")
+		symlink(t, "/nowhere/at all", src+"/dangling")
+	}
 	must(t, os.Chmod(src+"/small", 0o400))
 	must(t, os.Chmod(src+"/dir/deeper", 0o500))
 	must(t, os.Chtimes(src+"/small", time.Unix(1, 1), time.Unix(1234567890, 123456789)))
@@ -129,7 +163,7 @@ func TestTreeComesBack(t *testing.T) {
 	}
 	compare(t, src, restoreAll(t, v, src))
 	all := restoreAll(t, v, "")
-	compare(t, src, filepath.Join(all, src))
+	compare(t, src, all+filename.InTree(src))
 	must(t, os.Chmod(src+"/dir/deeper", 0o700))
 }
 
@@ -228,6 +262,9 @@ func growTree(t *rapid.T, dir string, depth int) {
 		case 0:
 			err = os.WriteFile(path, randomBytes(rapid.Byte().Draw(t, "content"), rapid.SampledFrom([]int{0, 1, 100, 5000, 300_000}).Draw(t, "size")), 0o600)
 		case 1:
+			if !makesLinks() {
+				continue
+			}
 			if err = os.Symlink(rapid.StringN(1, 20, 60).Filter(func(s string) bool { return !strings.Contains(s, "\x00") }).Draw(t, "target"), path); err == nil {
 				continue
 			}
@@ -251,7 +288,7 @@ func sane(name string) string {
 	if name == "." || name == ".." {
 		return "dots" + name
 	}
-	return name
+	return localName(name)
 }
 
 func TestTooFewShardsStopsTheRestore(t *testing.T) {
@@ -360,15 +397,15 @@ func TestRestoreReplacesWhatIsThere(t *testing.T) {
 	write(t, src+"/file", []byte("right"))
 	write(t, src+"/dir/file", []byte("right too"))
 	write(t, src+"/was-dir", []byte("x"))
-	must(t, os.Symlink("file", src+"/link"))
+	symlink(t, "file", src+"/link")
 	backUp(t, v, src)
 	target, outside := t.TempDir(), t.TempDir()
 	write(t, outside+"/precious", []byte("precious"))
 	write(t, target+"/other", []byte("stays"))
-	must(t, os.Symlink(outside+"/precious", target+"/file"))
-	must(t, os.Symlink("elsewhere", target+"/link"))
+	symlink(t, outside+"/precious", target+"/file")
+	symlink(t, "elsewhere", target+"/link")
 	must(t, os.Mkdir(target+"/was-dir", 0o755))
-	must(t, os.Symlink(outside, target+"/dir"))
+	symlink(t, outside, target+"/dir")
 	var skipped []string
 	s, err := Restore(context.Background(), v, vault.Latest, target, RestoreOptions{Path: src,
 		Skipped: func(path string, err error) { skipped = append(skipped, path) }})
@@ -399,7 +436,7 @@ func TestPaths(t *testing.T) {
 	write(t, base+"/a/sub/two", []byte("2"))
 	write(t, base+"/b/three", []byte("3"))
 	write(t, base+"/b/home/secret", []byte("4"))
-	must(t, os.Symlink(base+"/b", base+"/c"))
+	symlink(t, base+"/b", base+"/c")
 	s, err := Backup(context.Background(), v, BackupOptions{
 		Paths: []string{base + "/a", base + "/a/sub", base + "/b/three", base + "/c", base + "/missing"}, Never: []string{base + "/c/home"}})
 	must(t, err)
@@ -409,7 +446,7 @@ func TestPaths(t *testing.T) {
 	target := restoreAll(t, v, base)
 	var got []string
 	must(t, List(context.Background(), v, vault.Latest, base, true, func(e Entry) error {
-		got = append(got, strings.TrimPrefix(e.Path, base)+" "+e.Type)
+		got = append(got, strings.TrimPrefix(e.Path, filename.InTree(base))+" "+e.Type)
 		return nil
 	}))
 	want := "/a dir,/a/one file,/a/sub dir,/a/sub/two file,/b dir,/b/three file,/c dir,/c/three file"
@@ -464,8 +501,10 @@ func TestHomeIsNeverBackedUp(t *testing.T) {
 	home, link := filepath.Join(dir, "home"), filepath.Join(dir, "link")
 	must(t, os.MkdirAll(filepath.Join(home, "peer"), 0o755))
 	write(t, filepath.Join(home, "peer", "key"), []byte("secret"))
-	must(t, os.Symlink(home, link))
 	for _, path := range []string{home, filepath.Join(home, "peer"), filepath.Join(home, "peer", "key"), link} {
+		if path == link {
+			symlink(t, home, link)
+		}
 		var skipped []string
 		_, err := Backup(context.Background(), v, BackupOptions{Paths: []string{path}, Never: []string{home},
 			Skipped: func(path string, err error) { skipped = append(skipped, path+": "+err.Error()) }})
@@ -484,7 +523,7 @@ func TestHomeIsLeftOutUnderAnyName(t *testing.T) {
 	dir := t.TempDir()
 	write(t, filepath.Join(dir, "real", "home", "key"), []byte("secret"))
 	write(t, filepath.Join(dir, "real", "file"), []byte("content"))
-	must(t, os.Symlink(filepath.Join(dir, "real"), filepath.Join(dir, "link")))
+	symlink(t, filepath.Join(dir, "real"), filepath.Join(dir, "link"))
 	s := backUpWith(t, v, BackupOptions{Paths: []string{filepath.Join(dir, "link")}, Never: []string{filepath.Join(dir, "real", "home")}})
 	if got := pathsOf(t, v, filepath.Join(dir, "link")); len(got) != 1 || got[0] != "file" || s.Files != 1 {
 		t.Errorf("backed up %q", got)

@@ -2,10 +2,8 @@ package snapshot
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"path"
-	"path/filepath"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -27,15 +25,14 @@ func Versions(ctx context.Context, v *vault.Vault, at string, fn func(Found) err
 	}
 	defer reader.Close()
 	look := newLookup(reader)
-	clean := path.Clean("/" + filepath.ToSlash(at))
 	var last *vaultv1.Node
 	found := false
 	for _, s := range snapshots {
 		if err := ctx.Err(); err != nil {
 			return context.Cause(ctx)
 		}
-		node, err := look.findNode(s.Root, clean)
-		if err != nil {
+		node, clean, err := findIn(&s, rootNode(s.Root), at, look.findEntry)
+		if err != nil && !errors.Is(err, ErrNoPath) {
 			return fmt.Errorf("snapshot %s: %w", s.ID.Short(), err)
 		}
 		if node != nil && !sameState(node, last) {
@@ -74,31 +71,18 @@ func newLookup(reader *vault.Reader) *lookup {
 	return &lookup{func(dir *vaultv1.Node, fn func(*vaultv1.Node) error) error { return EachEntry(reader, dir, fn) }, map[lookupStep]*vaultv1.Node{}}
 }
 
-// findNode returns the node at a clean path, or nil if the tree has none.
-func (l *lookup) findNode(root vault.Ref, clean string) (*vaultv1.Node, error) {
-	node := rootNode(root)
-	for name := range strings.SplitSeq(clean[1:], "/") {
-		if name == "" {
-			break
-		}
-		if !isDir(node) {
-			return nil, nil
-		}
-		listing, err := vault.RefOf(node.Content)
-		if err != nil {
-			return nil, err
-		}
-		step := lookupStep{listing, name}
-		next, known := l.found[step]
-		if !known {
-			if next, err = findEntry(l.each, node, name); err != nil {
-				return nil, err
-			}
-			l.found[step] = next
-		}
-		if node = next; node == nil {
-			return nil, nil
+// findEntry is a finder.
+func (l *lookup) findEntry(dir *vaultv1.Node, name string, anyCase bool) (*vaultv1.Node, error) {
+	listing, err := vault.RefOf(dir.Content)
+	if err != nil {
+		return nil, err
+	}
+	step := lookupStep{listing, name}
+	node, known := l.found[step]
+	if !known {
+		if node, err = l.each.findEntry(dir, name, anyCase); err == nil {
+			l.found[step] = node
 		}
 	}
-	return node, nil
+	return node, err
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"gotong/storage/filename"
 	"gotong/storage/vault"
 )
 
@@ -76,16 +77,16 @@ func TestFindAndDiff(t *testing.T) {
 	for _, name := range []string{"same/deep/file", "gone/a.txt", "gone/b", "changed.txt", "mode.txt", "kind"} {
 		write(t, src+"/"+name, []byte(name))
 	}
-	must(t, os.Symlink("a", src+"/link"))
+	symlink(t, "a", src+"/link")
 	first := backUp(t, v, src)
 	must(t, os.RemoveAll(src+"/gone"))
 	must(t, os.Remove(src+"/kind"))
 	must(t, os.Remove(src+"/link"))
-	must(t, os.Symlink("b", src+"/link"))
+	symlink(t, "b", src+"/link")
 	write(t, src+"/kind/inside", []byte("x"))
 	write(t, src+"/changed.txt", []byte("other"))
 	write(t, src+"/new/one.txt", []byte("new"))
-	must(t, os.Chmod(src+"/mode.txt", 0o600))
+	must(t, os.Chmod(src+"/mode.txt", 0o400))
 	must(t, os.Chtimes(src, time.Unix(1, 0), time.Unix(1, 0)))
 	backUp(t, v, src)
 	var changes []string
@@ -107,7 +108,7 @@ func TestFindAndDiff(t *testing.T) {
 	}
 	find := func(patterns ...string) (out []string) {
 		must(t, Find(context.Background(), v, FindOptions{Patterns: patterns}, func(f Found) error {
-			out = append(out, f.Snapshot.ID.Short()[:2]+strings.TrimPrefix(f.Entry.Path, src))
+			out = append(out, f.Snapshot.ID.Short()[:2]+strings.TrimPrefix(f.Entry.Path, filename.InTree(src)))
 			return nil
 		}))
 		return out
@@ -151,7 +152,7 @@ func TestSampleComesBack(t *testing.T) {
 		if len(s.Files) < 9 || len(s.Files) > 10 {
 			t.Fatalf("%d files drawn", len(s.Files))
 		}
-		if slices.ContainsFunc(s.Files, func(f SampleFile) bool { return f.Entry.Path == src+"/large" }) {
+		if slices.ContainsFunc(s.Files, func(f SampleFile) bool { return f.Entry.Path == filename.InTree(src)+"/large" }) {
 			large++
 		}
 	}
@@ -175,7 +176,7 @@ func TestSampleComesBack(t *testing.T) {
 	}
 	report, err = RestoreSample(context.Background(), v, draw(1), scratch)
 	must(t, err)
-	if !slices.ContainsFunc(report.Failed, func(f SampleFailure) bool { return f.Path == src+"/large" }) {
+	if !slices.ContainsFunc(report.Failed, func(f SampleFailure) bool { return f.Path == filename.InTree(src)+"/large" }) {
 		t.Errorf("without a segment: %+v", report)
 	}
 	if entries, err := os.ReadDir(scratch); err != nil || len(entries) != 0 {

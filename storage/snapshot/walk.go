@@ -130,7 +130,7 @@ func (b *backup) walkEntry(at place, name string) (there, saved bool) {
 	if isGone(err) {
 		return false, true
 	}
-	if err != nil {
+	if err != nil && !at.filter.leavesOut(at.scope, at.rel+name, false) { // Windows says nothing of pagefile.sys
 		b.reportSkipped(at.dir.join(name), err)
 		return true, false
 	}
@@ -264,6 +264,7 @@ func (b *backup) newNode(name string, m meta) *vaultv1.Node {
 	n := &vaultv1.Node{
 		Name: []byte(name), Type: m.kind, Mode: m.mode, Uid: m.uid, Gid: m.gid,
 		Mtime: m.mtime, MtimeNanos: uint32(m.mtimeNanos), DeviceMajor: m.major, DeviceMinor: m.minor,
+		System: thisSystem, Attributes: m.attributes,
 	}
 	if m.kind == vaultv1.Node_FILE && m.names > 1 {
 		n.Link = &vaultv1.HardLink{Device: b.deviceNumber(m.device), Inode: m.inode, Names: m.names}
@@ -297,7 +298,9 @@ func (b *backup) emitFile(it *item) {
 		b.emit(it)
 		return
 	}
-	it.seen = ok
+	if ok {
+		it.earlier = &stateRecord{node: bytes.Clone(known.node), blobs: slices.Clone(known.blobs)}
+	}
 	it.encode = b.newNode(it.as, it.meta)
 	it.ready = make(chan struct{})
 	it.dir.refs.Add(1)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	vaultv1 "gotong/proto/vault/v1"
+	"gotong/storage/filename"
 )
 
 // walkRoots emits the whole tree. It ends early when the session does.
@@ -52,10 +53,10 @@ func (b *backup) walkTo(t *rootTree, key []byte) {
 			b.walkRoot(child, key)
 			continue
 		}
-		node := &vaultv1.Node{Name: []byte(child.name), Type: vaultv1.Node_DIRECTORY, Mode: 0o755}
+		node := &vaultv1.Node{Name: []byte(child.name), Type: vaultv1.Node_DIRECTORY, Mode: 0o755, System: thisSystem}
 		if dir, err := b.openSource(child.path); err == nil {
 			if m, err := dir.lstat("."); err == nil {
-				node = b.newNode(child.name, m)
+				node = b.newNode(child.name, asFolder(child.path, m))
 			}
 			node.Xattrs, _ = dir.ownXattrs() // of a directory that was not asked for
 			_ = dir.close()
@@ -64,6 +65,15 @@ func (b *backup) walkTo(t *rootTree, key []byte) {
 		b.walkTo(child, childKey(key, child.name))
 		b.emit(&item{step: stepLeave})
 	}
+}
+
+// asFolder describes the top of a drive without its attributes: Windows marks it as hidden,
+// which would hide the folder that stands for it after a restore.
+func asFolder(path string, m meta) meta {
+	if filepath.Dir(path) == path {
+		m.attributes = 0
+	}
+	return m
 }
 
 func childKey(key []byte, name string) []byte {
@@ -121,7 +131,7 @@ func (b *backup) walkPath(t *rootTree, at place) error {
 		b.walkDir(at)
 		return nil
 	}
-	b.emitDirectory(at.dir, t.name, m)
+	b.emitDirectory(at.dir, t.name, asFolder(t.path, m))
 	b.emit(&item{step: stepLeave, whole: b.walkDir(at)})
 	return nil
 }
@@ -140,7 +150,7 @@ func (b *backup) neverWanted(path string) error {
 		if left, err := filepath.EvalSymlinks(out); err == nil {
 			out = left
 		}
-		if below, err := filepath.Rel(out, real); err == nil && filepath.IsLocal(below) {
+		if filename.IsWithin(real, out) {
 			return errNever
 		}
 	}

@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"os"
+	"path/filepath"
+	"runtime"
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
@@ -132,9 +135,16 @@ func openIndex(path string, vault storage.VaultID) (*index, error) {
 }
 
 func (x *index) openFile() error {
+	mapped, sizeBefore := indexMmapBytes, int64(math.MaxInt64)
+	if runtime.GOOS == "windows" { // there bbolt makes the file as long as what it maps
+		mapped = 0
+		if info, err := os.Stat(x.path); err == nil && info.Size() > 0 {
+			sizeBefore = info.Size()
+		}
+	}
 	err := recoverPanics(func() error {
 		db, err := bbolt.Open(x.path, 0o600, &bbolt.Options{
-			Timeout: indexLockTimeout, FreelistType: bbolt.FreelistMapType, InitialMmapSize: indexMmapBytes,
+			Timeout: indexLockTimeout, FreelistType: bbolt.FreelistMapType, InitialMmapSize: mapped, OpenFile: openRenamable,
 			// Without it bbolt walks all pages at the next opening, in a
 			// goroutine whose panic on a damaged page nobody can recover.
 			NoFreelistSync: false,
@@ -146,7 +156,7 @@ func (x *index) openFile() error {
 		return nil
 	})
 	if err == nil {
-		if err = x.checkFile(); err == nil {
+		if err = x.checkFile(sizeBefore); err == nil {
 			return nil
 		}
 		closeBroken(x.db)
@@ -163,18 +173,32 @@ func (x *index) openFile() error {
 	return fmt.Errorf("%w: %w", errIndexBroken, err)
 }
 
+// openRenamable opens a file so that Windows too lets it be renamed while it is open: after
+// a panic on a damaged page, bbolt cannot close it. Files opened in a root are such files.
+func openRenamable(path string, flag int, mode os.FileMode) (*os.File, error) {
+	if runtime.GOOS != "windows" {
+		return os.OpenFile(path, flag, mode)
+	}
+	dir, err := os.OpenRoot(filepath.Dir(path))
+	if err != nil {
+		return nil, err
+	}
+	defer dir.Close()
+	return dir.OpenFile(filepath.Base(path), flag, mode)
+}
+
 var allBuckets = [][]byte{bucketHead, bucketMeta, bucketBlobs, bucketSegments, bucketNumbers, bucketSnapshots, bucketParts, bucketPartRows}
 
 // checkFile refuses a file that is cut off or belongs to another vault, and makes the
 // buckets that are missing. It writes nothing else: an index opens on a full disk.
-func (x *index) checkFile() error {
+func (x *index) checkFile(sizeBefore int64) error {
 	whole := true
 	err := x.view(func(tx *bbolt.Tx) error {
 		info, err := os.Stat(x.path)
 		if err != nil {
 			return err
 		}
-		if info.Size() < tx.Size() {
+		if min(info.Size(), sizeBefore) < tx.Size() {
 			return fmt.Errorf("%w: the file is cut off", errIndexBroken)
 		}
 		for _, name := range allBuckets {

@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +16,7 @@ import (
 
 	vaultv1 "gotong/proto/vault/v1"
 	"gotong/storage"
+	"gotong/storage/filename"
 )
 
 // Latest names the newest snapshot wherever an id is asked for.
@@ -52,6 +52,9 @@ type Snapshot struct {
 	// Unrestored says that the set was recovered from the vault and not restored yet:
 	// what the snapshot lacks may not have been deleted.
 	Unrestored bool
+	// WithoutDrives says that an earlier version made the snapshot on Windows: it has
+	// `C:\Users` at "/Users", not at "/C/Users".
+	WithoutDrives bool
 	// Sets describes the backup sets of the device at that time. Only ReadState
 	// returns it. Nil means that the version that made the snapshot did not say.
 	Sets []byte
@@ -60,11 +63,16 @@ type Snapshot struct {
 // Covers reports whether a path was asked for, or is in one that was, and is not known
 // to have held nothing.
 func (s *Snapshot) Covers(path string) bool {
-	asked := slices.ContainsFunc(s.Paths, func(asked string) bool {
-		below, err := filepath.Rel(asked, path)
-		return err == nil && filepath.IsLocal(below)
-	})
-	return asked && !slices.Contains(s.Missing, path)
+	return slices.ContainsFunc(s.Paths, func(asked string) bool { return filename.IsWithin(path, asked) }) &&
+		!slices.ContainsFunc(s.Missing, func(missing string) bool { return filename.Same(path, missing) })
+}
+
+// InTree returns where the snapshot would have a path of any system.
+func (s *Snapshot) InTree(path string) string {
+	if s.WithoutDrives {
+		_, path = filename.CutVolume(path)
+	}
+	return filename.InTree(path)
 }
 
 // String returns 64 hex digits.
@@ -90,7 +98,7 @@ func (s Snapshot) encode() ([]byte, error) {
 	p := &vaultv1.Snapshot{
 		Version: snapshotVersion, Created: s.Created.UnixNano(), Host: strings.ToValidUTF8(s.Host, "\uFFFD"), Root: s.Root.Proto(),
 		Files: s.Files, Directories: s.Directories, Bytes: s.Bytes, Skipped: s.Skipped, Tags: s.Tags, Set: s.Set, ListsMissing: true,
-		Sets: s.Sets, Unrestored: s.Unrestored,
+		Sets: s.Sets, Unrestored: s.Unrestored, Drives: !s.WithoutDrives && slices.ContainsFunc(s.Paths, filename.IsWindows),
 	}
 	if len(s.Paths) > MaxSnapshotPaths || len(s.Tags) > MaxSnapshotTags {
 		return nil, fmt.Errorf("snapshot of %d paths and %d tags, at most %d and %d", len(s.Paths), len(s.Tags), MaxSnapshotPaths, MaxSnapshotTags)
@@ -131,6 +139,7 @@ func parseSnapshot(b []byte) (Snapshot, error) {
 	for _, path := range p.Paths {
 		s.Paths = append(s.Paths, string(path))
 	}
+	s.WithoutDrives = !p.Drives && slices.ContainsFunc(s.Paths, filename.IsWindows)
 	for _, i := range p.Missing {
 		if int64(i) >= int64(len(s.Paths)) {
 			return Snapshot{}, fmt.Errorf("%w: snapshot of %d paths lacks number %d", storage.ErrCorrupt, len(s.Paths), i)

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 
 	"gotong/cmd/internal/screen"
 	"gotong/grid/control"
+	"gotong/grid/disk"
 )
 
 // printJSON writes one document on one line.
@@ -99,6 +101,16 @@ func isTerminal(stream any) bool {
 func absolutePath(path string) (string, error) {
 	if path == "" { // probably an unset shell variable, not this directory
 		return "", errors.New("a path is empty")
+	}
+	if runtime.GOOS == "windows" {
+		// Its shells leave ~ alone, and the backslash at the end of "C:\My Files\" keeps the quote.
+		var err error
+		if path, err = disk.ExpandHome(strings.TrimSuffix(path, `"`)); err != nil {
+			return "", err
+		}
+		if path == filepath.VolumeName(path) { // "D:" is the drive, not a directory in which one was last
+			path += `\`
+		}
 	}
 	full, err := filepath.Abs(path)
 	if err != nil {

@@ -138,6 +138,8 @@ func (o *output) followRestore(next func() (*controlv1.RestoreEvent, error), cho
 			err = o.showRestore(bar, e.Progress)
 		case *controlv1.RestoreEvent_Skipped:
 			err = o.printSkipped(bar, "skipped", e.Skipped)
+		case *controlv1.RestoreEvent_Renamed:
+			err = o.printRenamed(bar, e.Renamed)
 		case *controlv1.RestoreEvent_Item:
 			err = o.printRestoreItem(bar, e.Item)
 		case *controlv1.RestoreEvent_Summary:
@@ -177,6 +179,14 @@ func (o *output) printRestoreItem(bar *progressBar, item *controlv1.RestoreItem)
 		return o.printJSON(eventOf("item", item))
 	}
 	bar.printAbove(o.stdout, fmt.Sprintf("%-9s %s", item.Action, printable(string(item.Path))))
+	return nil
+}
+
+func (o *output) printRenamed(bar *progressBar, item *controlv1.RenamedItem) error {
+	if o.json {
+		return o.printJSON(eventOf("renamed", item))
+	}
+	bar.printAbove(o.stderr, "renamed "+printable(string(item.Was))+" to "+printable(string(item.Path)))
 	return nil
 }
 
@@ -225,6 +235,10 @@ func (o *output) showRestoreSummary(s *controlv1.RestoreSummary) error {
 	}
 	if s.Verified > 0 {
 		fmt.Fprintf(o.stdout, "Verified: %s, %s read back and right\n", countText(s.Verified, "file", "files"), bytesText(s.VerifiedBytes))
+	}
+	if s.Renamed > 0 {
+		tell(o.stdout, "%s changed to fit this system; the snapshot keeps them as they were. When these files are backed up again and restored on a system that allows the names, replaced characters come back.\n",
+			countText(s.Renamed, "name was", "names were"))
 	}
 	if s.Unowned > 0 {
 		tell(o.stdout, "%s to the user who runs the peer: only root can change the owner of files\n", countText(s.Unowned, "entry belongs", "entries belong"))

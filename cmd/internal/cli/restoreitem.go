@@ -5,13 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 
+	"gotong/grid/disk"
 	controlv1 "gotong/proto/control/v1"
+	"gotong/storage/filename"
 )
 
 // item is what a user wants back.
@@ -34,7 +35,7 @@ func restoredItem(args []string, hasTarget bool) (item, error) {
 		return item{}, nil
 	}
 	name, at, hasPath := strings.Cut(args[0], ":")
-	isName := snapshotName.MatchString(name) && filepath.VolumeName(args[0]) == "" && (hasTarget || len(args) > 1 || hasPath || !idName.MatchString(name))
+	isName := snapshotName.MatchString(name) && !hasDrive(args[0]) && (hasTarget || len(args) > 1 || hasPath || !idName.MatchString(name))
 	switch {
 	case len(args) == 2 && (!isName || hasPath):
 		return item{}, errors.New("want one SNAPSHOT and one PATH; to restore several files: --include PATTERN, or one command for each")
@@ -51,16 +52,25 @@ func restoredItem(args []string, hasTarget bool) (item, error) {
 	return item{name, at}, nil
 }
 
-// typedItemPath returns a path of this machine as snapshots have it.
-func typedItemPath(path string) (string, error) {
-	full, err := absolutePath(path)
-	if rest, ok := strings.CutPrefix(path, "~/"); ok || path == "~" { // the shell leaves it behind a colon and in quotes
-		var user string
-		if user, err = os.UserHomeDir(); err == nil {
-			full = filepath.Join(user, rest)
-		}
+// hasDrive reports whether an argument begins with a drive or share of Windows. On other
+// systems "c:/home" is a path in the snapshot whose id begins with c.
+func hasDrive(arg string) bool {
+	return filepath.VolumeName(arg) != "" || filename.IsWindows(arg) && strings.Contains(arg, `\`)
+}
+
+// typedItemPath makes a path absolute, unless it is so on another system.
+func typedItemPath(typed string) (string, error) {
+	if filename.IsWindows(typed) {
+		return typed, nil
 	}
-	return filepath.ToSlash(strings.TrimPrefix(full, filepath.VolumeName(full))), err
+	if strings.HasPrefix(typed, "/") {
+		return filename.InTree(typed), nil
+	}
+	typed, err := disk.ExpandHome(typed) // the shell leaves it behind a colon and in quotes
+	if err != nil {
+		return "", err
+	}
+	return absolutePath(typed)
 }
 
 // newestWith returns the newest snapshot that was asked for a path and has it. The path
@@ -74,12 +84,12 @@ func newestWith(ctx context.Context, peer controlv1.ControlClient, path, typed s
 	for _, s := range slices.Backward(list.Snapshots) {
 		covers := false
 		for _, asked := range s.Paths {
-			covers = covers || isWithin(path, asked)
-			if isWithin(asked, path) && !slices.Contains(inside, asked) {
+			covers = covers || filename.IsWithin(path, asked)
+			if filename.IsWithin(asked, path) && !slices.Contains(inside, asked) {
 				inside = append(inside, asked)
 			}
 		}
-		if !covers || slices.Contains(s.Missing, path) {
+		if !covers || slices.ContainsFunc(s.Missing, func(missing string) bool { return filename.Same(missing, path) }) {
 			continue
 		}
 		err := hasPath(ctx, peer, s.Id, path)
@@ -118,10 +128,4 @@ func hasPath(ctx context.Context, peer controlv1.ControlClient, snapshot, path s
 		return nil
 	}
 	return err
-}
-
-// isWithin reports whether a path is another one, or below it.
-func isWithin(path, other string) bool {
-	below, err := filepath.Rel(other, path)
-	return err == nil && filepath.IsLocal(below)
 }

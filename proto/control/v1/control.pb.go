@@ -3792,6 +3792,7 @@ type RestoreEvent struct {
 	//	*RestoreEvent_Skipped
 	//	*RestoreEvent_Summary
 	//	*RestoreEvent_Item
+	//	*RestoreEvent_Renamed
 	Event         isRestoreEvent_Event `protobuf_oneof:"event"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3870,6 +3871,15 @@ func (x *RestoreEvent) GetItem() *RestoreItem {
 	return nil
 }
 
+func (x *RestoreEvent) GetRenamed() *RenamedItem {
+	if x != nil {
+		if x, ok := x.Event.(*RestoreEvent_Renamed); ok {
+			return x.Renamed
+		}
+	}
+	return nil
+}
+
 type isRestoreEvent_Event interface {
 	isRestoreEvent_Event()
 }
@@ -3890,6 +3900,10 @@ type RestoreEvent_Item struct {
 	Item *RestoreItem `protobuf:"bytes,4,opt,name=item,proto3,oneof"`
 }
 
+type RestoreEvent_Renamed struct {
+	Renamed *RenamedItem `protobuf:"bytes,5,opt,name=renamed,proto3,oneof"`
+}
+
 func (*RestoreEvent_Progress) isRestoreEvent_Event() {}
 
 func (*RestoreEvent_Skipped) isRestoreEvent_Event() {}
@@ -3897,6 +3911,61 @@ func (*RestoreEvent_Skipped) isRestoreEvent_Event() {}
 func (*RestoreEvent_Summary) isRestoreEvent_Event() {}
 
 func (*RestoreEvent_Item) isRestoreEvent_Event() {}
+
+func (*RestoreEvent_Renamed) isRestoreEvent_Event() {}
+
+// RenamedItem has another name in the target than in the snapshot.
+type RenamedItem struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          []byte                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Was           []byte                 `protobuf:"bytes,2,opt,name=was,proto3" json:"was,omitempty"` // its name in the snapshot
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RenamedItem) Reset() {
+	*x = RenamedItem{}
+	mi := &file_control_v1_control_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RenamedItem) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RenamedItem) ProtoMessage() {}
+
+func (x *RenamedItem) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_control_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RenamedItem.ProtoReflect.Descriptor instead.
+func (*RenamedItem) Descriptor() ([]byte, []int) {
+	return file_control_v1_control_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *RenamedItem) GetPath() []byte {
+	if x != nil {
+		return x.Path
+	}
+	return nil
+}
+
+func (x *RenamedItem) GetWas() []byte {
+	if x != nil {
+		return x.Was
+	}
+	return nil
+}
 
 type RestoreItem struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3908,7 +3977,7 @@ type RestoreItem struct {
 
 func (x *RestoreItem) Reset() {
 	*x = RestoreItem{}
-	mi := &file_control_v1_control_proto_msgTypes[42]
+	mi := &file_control_v1_control_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3920,7 +3989,7 @@ func (x *RestoreItem) String() string {
 func (*RestoreItem) ProtoMessage() {}
 
 func (x *RestoreItem) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[42]
+	mi := &file_control_v1_control_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3933,7 +4002,7 @@ func (x *RestoreItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreItem.ProtoReflect.Descriptor instead.
 func (*RestoreItem) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{42}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RestoreItem) GetAction() string {
@@ -3964,7 +4033,7 @@ type RestoreProgress struct {
 
 func (x *RestoreProgress) Reset() {
 	*x = RestoreProgress{}
-	mi := &file_control_v1_control_proto_msgTypes[43]
+	mi := &file_control_v1_control_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3976,7 +4045,7 @@ func (x *RestoreProgress) String() string {
 func (*RestoreProgress) ProtoMessage() {}
 
 func (x *RestoreProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[43]
+	mi := &file_control_v1_control_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3989,7 +4058,7 @@ func (x *RestoreProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreProgress.ProtoReflect.Descriptor instead.
 func (*RestoreProgress) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{43}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RestoreProgress) GetFiles() uint64 {
@@ -4052,13 +4121,14 @@ type RestoreSummary struct {
 	Missing       []string               `protobuf:"bytes,14,rep,name=missing,proto3" json:"missing,omitempty"`                // paths of which the snapshot has nothing, and an earlier one had
 	LeftOut       []string               `protobuf:"bytes,15,rep,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"` // of latest: paths of which other backups have more
 	Snapshots     uint32                 `protobuf:"varint,16,opt,name=snapshots,proto3" json:"snapshots,omitempty"`           // of everything: how many snapshots it came from
+	Renamed       uint64                 `protobuf:"varint,17,opt,name=renamed,proto3" json:"renamed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RestoreSummary) Reset() {
 	*x = RestoreSummary{}
-	mi := &file_control_v1_control_proto_msgTypes[44]
+	mi := &file_control_v1_control_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4070,7 +4140,7 @@ func (x *RestoreSummary) String() string {
 func (*RestoreSummary) ProtoMessage() {}
 
 func (x *RestoreSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[44]
+	mi := &file_control_v1_control_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4083,7 +4153,7 @@ func (x *RestoreSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSummary.ProtoReflect.Descriptor instead.
 func (*RestoreSummary) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{44}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RestoreSummary) GetFiles() uint64 {
@@ -4198,6 +4268,13 @@ func (x *RestoreSummary) GetSnapshots() uint32 {
 	return 0
 }
 
+func (x *RestoreSummary) GetRenamed() uint64 {
+	if x != nil {
+		return x.Renamed
+	}
+	return 0
+}
+
 // RunRequest is a stream so that the module, inputs and items, which only the
 // command may be able to read, reach the peer in bounded pieces: start, then
 // pieces of files in the order in which start names them, then, if start
@@ -4220,7 +4297,7 @@ type RunRequest struct {
 
 func (x *RunRequest) Reset() {
 	*x = RunRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[45]
+	mi := &file_control_v1_control_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4232,7 +4309,7 @@ func (x *RunRequest) String() string {
 func (*RunRequest) ProtoMessage() {}
 
 func (x *RunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[45]
+	mi := &file_control_v1_control_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4245,7 +4322,7 @@ func (x *RunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRequest.ProtoReflect.Descriptor instead.
 func (*RunRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{45}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RunRequest) GetRequest() isRunRequest_Request {
@@ -4357,7 +4434,7 @@ type RunFileEnd struct {
 
 func (x *RunFileEnd) Reset() {
 	*x = RunFileEnd{}
-	mi := &file_control_v1_control_proto_msgTypes[46]
+	mi := &file_control_v1_control_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4369,7 +4446,7 @@ func (x *RunFileEnd) String() string {
 func (*RunFileEnd) ProtoMessage() {}
 
 func (x *RunFileEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[46]
+	mi := &file_control_v1_control_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4382,7 +4459,7 @@ func (x *RunFileEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunFileEnd.ProtoReflect.Descriptor instead.
 func (*RunFileEnd) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{46}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{47}
 }
 
 type RunEnd struct {
@@ -4393,7 +4470,7 @@ type RunEnd struct {
 
 func (x *RunEnd) Reset() {
 	*x = RunEnd{}
-	mi := &file_control_v1_control_proto_msgTypes[47]
+	mi := &file_control_v1_control_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4405,7 +4482,7 @@ func (x *RunEnd) String() string {
 func (*RunEnd) ProtoMessage() {}
 
 func (x *RunEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[47]
+	mi := &file_control_v1_control_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4418,7 +4495,7 @@ func (x *RunEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunEnd.ProtoReflect.Descriptor instead.
 func (*RunEnd) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{47}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{48}
 }
 
 type RunCancel struct {
@@ -4429,7 +4506,7 @@ type RunCancel struct {
 
 func (x *RunCancel) Reset() {
 	*x = RunCancel{}
-	mi := &file_control_v1_control_proto_msgTypes[48]
+	mi := &file_control_v1_control_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4441,7 +4518,7 @@ func (x *RunCancel) String() string {
 func (*RunCancel) ProtoMessage() {}
 
 func (x *RunCancel) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[48]
+	mi := &file_control_v1_control_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4454,7 +4531,7 @@ func (x *RunCancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunCancel.ProtoReflect.Descriptor instead.
 func (*RunCancel) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{48}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{49}
 }
 
 type RunStart struct {
@@ -4483,7 +4560,7 @@ type RunStart struct {
 
 func (x *RunStart) Reset() {
 	*x = RunStart{}
-	mi := &file_control_v1_control_proto_msgTypes[49]
+	mi := &file_control_v1_control_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4495,7 +4572,7 @@ func (x *RunStart) String() string {
 func (*RunStart) ProtoMessage() {}
 
 func (x *RunStart) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[49]
+	mi := &file_control_v1_control_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4508,7 +4585,7 @@ func (x *RunStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunStart.ProtoReflect.Descriptor instead.
 func (*RunStart) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{49}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RunStart) GetFiles() []*RunFile {
@@ -4646,7 +4723,7 @@ type RunFile struct {
 
 func (x *RunFile) Reset() {
 	*x = RunFile{}
-	mi := &file_control_v1_control_proto_msgTypes[50]
+	mi := &file_control_v1_control_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4658,7 +4735,7 @@ func (x *RunFile) String() string {
 func (*RunFile) ProtoMessage() {}
 
 func (x *RunFile) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[50]
+	mi := &file_control_v1_control_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4671,7 +4748,7 @@ func (x *RunFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunFile.ProtoReflect.Descriptor instead.
 func (*RunFile) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{50}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RunFile) GetName() string {
@@ -4691,7 +4768,7 @@ type RunItems struct {
 
 func (x *RunItems) Reset() {
 	*x = RunItems{}
-	mi := &file_control_v1_control_proto_msgTypes[51]
+	mi := &file_control_v1_control_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4703,7 +4780,7 @@ func (x *RunItems) String() string {
 func (*RunItems) ProtoMessage() {}
 
 func (x *RunItems) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[51]
+	mi := &file_control_v1_control_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4716,7 +4793,7 @@ func (x *RunItems) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunItems.ProtoReflect.Descriptor instead.
 func (*RunItems) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{51}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RunItems) GetItems() []*RunItem {
@@ -4738,7 +4815,7 @@ type RunItem struct {
 
 func (x *RunItem) Reset() {
 	*x = RunItem{}
-	mi := &file_control_v1_control_proto_msgTypes[52]
+	mi := &file_control_v1_control_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4750,7 +4827,7 @@ func (x *RunItem) String() string {
 func (*RunItem) ProtoMessage() {}
 
 func (x *RunItem) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[52]
+	mi := &file_control_v1_control_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4763,7 +4840,7 @@ func (x *RunItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunItem.ProtoReflect.Descriptor instead.
 func (*RunItem) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{52}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RunItem) GetSeq() uint64 {
@@ -4808,7 +4885,7 @@ type RunInput struct {
 
 func (x *RunInput) Reset() {
 	*x = RunInput{}
-	mi := &file_control_v1_control_proto_msgTypes[53]
+	mi := &file_control_v1_control_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4820,7 +4897,7 @@ func (x *RunInput) String() string {
 func (*RunInput) ProtoMessage() {}
 
 func (x *RunInput) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[53]
+	mi := &file_control_v1_control_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4833,7 +4910,7 @@ func (x *RunInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunInput.ProtoReflect.Descriptor instead.
 func (*RunInput) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{53}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RunInput) GetName() string {
@@ -4877,7 +4954,7 @@ type RunEntry struct {
 
 func (x *RunEntry) Reset() {
 	*x = RunEntry{}
-	mi := &file_control_v1_control_proto_msgTypes[54]
+	mi := &file_control_v1_control_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4889,7 +4966,7 @@ func (x *RunEntry) String() string {
 func (*RunEntry) ProtoMessage() {}
 
 func (x *RunEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[54]
+	mi := &file_control_v1_control_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4902,7 +4979,7 @@ func (x *RunEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunEntry.ProtoReflect.Descriptor instead.
 func (*RunEntry) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{54}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *RunEntry) GetSeq() uint64 {
@@ -4945,7 +5022,7 @@ type RunEntryInput struct {
 
 func (x *RunEntryInput) Reset() {
 	*x = RunEntryInput{}
-	mi := &file_control_v1_control_proto_msgTypes[55]
+	mi := &file_control_v1_control_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4957,7 +5034,7 @@ func (x *RunEntryInput) String() string {
 func (*RunEntryInput) ProtoMessage() {}
 
 func (x *RunEntryInput) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[55]
+	mi := &file_control_v1_control_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4970,7 +5047,7 @@ func (x *RunEntryInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunEntryInput.ProtoReflect.Descriptor instead.
 func (*RunEntryInput) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{55}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RunEntryInput) GetName() string {
@@ -5020,7 +5097,7 @@ type RunEvent struct {
 
 func (x *RunEvent) Reset() {
 	*x = RunEvent{}
-	mi := &file_control_v1_control_proto_msgTypes[56]
+	mi := &file_control_v1_control_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5032,7 +5109,7 @@ func (x *RunEvent) String() string {
 func (*RunEvent) ProtoMessage() {}
 
 func (x *RunEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[56]
+	mi := &file_control_v1_control_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5045,7 +5122,7 @@ func (x *RunEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunEvent.ProtoReflect.Descriptor instead.
 func (*RunEvent) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{56}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *RunEvent) GetEvent() isRunEvent_Event {
@@ -5192,7 +5269,7 @@ type RunProgress struct {
 
 func (x *RunProgress) Reset() {
 	*x = RunProgress{}
-	mi := &file_control_v1_control_proto_msgTypes[57]
+	mi := &file_control_v1_control_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5204,7 +5281,7 @@ func (x *RunProgress) String() string {
 func (*RunProgress) ProtoMessage() {}
 
 func (x *RunProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[57]
+	mi := &file_control_v1_control_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5217,7 +5294,7 @@ func (x *RunProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunProgress.ProtoReflect.Descriptor instead.
 func (*RunProgress) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{57}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *RunProgress) GetTasks() uint64 {
@@ -5266,7 +5343,7 @@ type RunWaiting struct {
 
 func (x *RunWaiting) Reset() {
 	*x = RunWaiting{}
-	mi := &file_control_v1_control_proto_msgTypes[58]
+	mi := &file_control_v1_control_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5278,7 +5355,7 @@ func (x *RunWaiting) String() string {
 func (*RunWaiting) ProtoMessage() {}
 
 func (x *RunWaiting) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[58]
+	mi := &file_control_v1_control_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5291,7 +5368,7 @@ func (x *RunWaiting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunWaiting.ProtoReflect.Descriptor instead.
 func (*RunWaiting) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{58}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *RunWaiting) GetReasons() []string {
@@ -5311,7 +5388,7 @@ type RunPlan struct {
 
 func (x *RunPlan) Reset() {
 	*x = RunPlan{}
-	mi := &file_control_v1_control_proto_msgTypes[59]
+	mi := &file_control_v1_control_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5323,7 +5400,7 @@ func (x *RunPlan) String() string {
 func (*RunPlan) ProtoMessage() {}
 
 func (x *RunPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[59]
+	mi := &file_control_v1_control_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5336,7 +5413,7 @@ func (x *RunPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunPlan.ProtoReflect.Descriptor instead.
 func (*RunPlan) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{59}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *RunPlan) GetPeers() []*RunPeer {
@@ -5360,7 +5437,7 @@ type RunPeer struct {
 
 func (x *RunPeer) Reset() {
 	*x = RunPeer{}
-	mi := &file_control_v1_control_proto_msgTypes[60]
+	mi := &file_control_v1_control_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5372,7 +5449,7 @@ func (x *RunPeer) String() string {
 func (*RunPeer) ProtoMessage() {}
 
 func (x *RunPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[60]
+	mi := &file_control_v1_control_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5385,7 +5462,7 @@ func (x *RunPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunPeer.ProtoReflect.Descriptor instead.
 func (*RunPeer) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{60}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RunPeer) GetPeer() string {
@@ -5441,7 +5518,7 @@ type RunStopped struct {
 
 func (x *RunStopped) Reset() {
 	*x = RunStopped{}
-	mi := &file_control_v1_control_proto_msgTypes[61]
+	mi := &file_control_v1_control_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5453,7 +5530,7 @@ func (x *RunStopped) String() string {
 func (*RunStopped) ProtoMessage() {}
 
 func (x *RunStopped) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[61]
+	mi := &file_control_v1_control_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5466,7 +5543,7 @@ func (x *RunStopped) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunStopped.ProtoReflect.Descriptor instead.
 func (*RunStopped) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{61}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RunStopped) GetRunning() []*RunTask {
@@ -5508,7 +5585,7 @@ type RunTask struct {
 
 func (x *RunTask) Reset() {
 	*x = RunTask{}
-	mi := &file_control_v1_control_proto_msgTypes[62]
+	mi := &file_control_v1_control_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5520,7 +5597,7 @@ func (x *RunTask) String() string {
 func (*RunTask) ProtoMessage() {}
 
 func (x *RunTask) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[62]
+	mi := &file_control_v1_control_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5533,7 +5610,7 @@ func (x *RunTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunTask.ProtoReflect.Descriptor instead.
 func (*RunTask) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{62}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *RunTask) GetIndex() uint64 {
@@ -5670,7 +5747,7 @@ type RunOutput struct {
 
 func (x *RunOutput) Reset() {
 	*x = RunOutput{}
-	mi := &file_control_v1_control_proto_msgTypes[63]
+	mi := &file_control_v1_control_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5682,7 +5759,7 @@ func (x *RunOutput) String() string {
 func (*RunOutput) ProtoMessage() {}
 
 func (x *RunOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[63]
+	mi := &file_control_v1_control_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5695,7 +5772,7 @@ func (x *RunOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunOutput.ProtoReflect.Descriptor instead.
 func (*RunOutput) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{63}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RunOutput) GetIndex() uint64 {
@@ -5765,7 +5842,7 @@ type RunSummary struct {
 
 func (x *RunSummary) Reset() {
 	*x = RunSummary{}
-	mi := &file_control_v1_control_proto_msgTypes[64]
+	mi := &file_control_v1_control_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5777,7 +5854,7 @@ func (x *RunSummary) String() string {
 func (*RunSummary) ProtoMessage() {}
 
 func (x *RunSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[64]
+	mi := &file_control_v1_control_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5790,7 +5867,7 @@ func (x *RunSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunSummary.ProtoReflect.Descriptor instead.
 func (*RunSummary) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{64}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *RunSummary) GetTasks() uint64 {
@@ -5877,7 +5954,7 @@ type FindRequest struct {
 
 func (x *FindRequest) Reset() {
 	*x = FindRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[65]
+	mi := &file_control_v1_control_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5889,7 +5966,7 @@ func (x *FindRequest) String() string {
 func (*FindRequest) ProtoMessage() {}
 
 func (x *FindRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[65]
+	mi := &file_control_v1_control_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5902,7 +5979,7 @@ func (x *FindRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindRequest.ProtoReflect.Descriptor instead.
 func (*FindRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{65}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *FindRequest) GetPatterns() []string {
@@ -5958,7 +6035,7 @@ type FindMatch struct {
 
 func (x *FindMatch) Reset() {
 	*x = FindMatch{}
-	mi := &file_control_v1_control_proto_msgTypes[66]
+	mi := &file_control_v1_control_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5970,7 +6047,7 @@ func (x *FindMatch) String() string {
 func (*FindMatch) ProtoMessage() {}
 
 func (x *FindMatch) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[66]
+	mi := &file_control_v1_control_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5983,7 +6060,7 @@ func (x *FindMatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMatch.ProtoReflect.Descriptor instead.
 func (*FindMatch) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{66}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *FindMatch) GetSnapshot() string {
@@ -6016,7 +6093,7 @@ type VersionsRequest struct {
 
 func (x *VersionsRequest) Reset() {
 	*x = VersionsRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[67]
+	mi := &file_control_v1_control_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6028,7 +6105,7 @@ func (x *VersionsRequest) String() string {
 func (*VersionsRequest) ProtoMessage() {}
 
 func (x *VersionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[67]
+	mi := &file_control_v1_control_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6041,7 +6118,7 @@ func (x *VersionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionsRequest.ProtoReflect.Descriptor instead.
 func (*VersionsRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{67}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *VersionsRequest) GetPath() []byte {
@@ -6061,7 +6138,7 @@ type DiffRequest struct {
 
 func (x *DiffRequest) Reset() {
 	*x = DiffRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[68]
+	mi := &file_control_v1_control_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6073,7 +6150,7 @@ func (x *DiffRequest) String() string {
 func (*DiffRequest) ProtoMessage() {}
 
 func (x *DiffRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[68]
+	mi := &file_control_v1_control_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6086,7 +6163,7 @@ func (x *DiffRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiffRequest.ProtoReflect.Descriptor instead.
 func (*DiffRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{68}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *DiffRequest) GetFrom() string {
@@ -6116,7 +6193,7 @@ type DiffEvent struct {
 
 func (x *DiffEvent) Reset() {
 	*x = DiffEvent{}
-	mi := &file_control_v1_control_proto_msgTypes[69]
+	mi := &file_control_v1_control_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6128,7 +6205,7 @@ func (x *DiffEvent) String() string {
 func (*DiffEvent) ProtoMessage() {}
 
 func (x *DiffEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[69]
+	mi := &file_control_v1_control_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6141,7 +6218,7 @@ func (x *DiffEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiffEvent.ProtoReflect.Descriptor instead.
 func (*DiffEvent) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{69}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *DiffEvent) GetEvent() isDiffEvent_Event {
@@ -6197,7 +6274,7 @@ type DiffChange struct {
 
 func (x *DiffChange) Reset() {
 	*x = DiffChange{}
-	mi := &file_control_v1_control_proto_msgTypes[70]
+	mi := &file_control_v1_control_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6209,7 +6286,7 @@ func (x *DiffChange) String() string {
 func (*DiffChange) ProtoMessage() {}
 
 func (x *DiffChange) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[70]
+	mi := &file_control_v1_control_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6222,7 +6299,7 @@ func (x *DiffChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiffChange.ProtoReflect.Descriptor instead.
 func (*DiffChange) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{70}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *DiffChange) GetChange() string {
@@ -6268,7 +6345,7 @@ type DiffSummary struct {
 
 func (x *DiffSummary) Reset() {
 	*x = DiffSummary{}
-	mi := &file_control_v1_control_proto_msgTypes[71]
+	mi := &file_control_v1_control_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6280,7 +6357,7 @@ func (x *DiffSummary) String() string {
 func (*DiffSummary) ProtoMessage() {}
 
 func (x *DiffSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[71]
+	mi := &file_control_v1_control_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6293,7 +6370,7 @@ func (x *DiffSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiffSummary.ProtoReflect.Descriptor instead.
 func (*DiffSummary) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{71}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *DiffSummary) GetAdded() uint64 {
@@ -6355,7 +6432,7 @@ type CatRequest struct {
 
 func (x *CatRequest) Reset() {
 	*x = CatRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[72]
+	mi := &file_control_v1_control_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6367,7 +6444,7 @@ func (x *CatRequest) String() string {
 func (*CatRequest) ProtoMessage() {}
 
 func (x *CatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[72]
+	mi := &file_control_v1_control_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6380,7 +6457,7 @@ func (x *CatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatRequest.ProtoReflect.Descriptor instead.
 func (*CatRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{72}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *CatRequest) GetSnapshot() string {
@@ -6406,7 +6483,7 @@ type CatPiece struct {
 
 func (x *CatPiece) Reset() {
 	*x = CatPiece{}
-	mi := &file_control_v1_control_proto_msgTypes[73]
+	mi := &file_control_v1_control_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6418,7 +6495,7 @@ func (x *CatPiece) String() string {
 func (*CatPiece) ProtoMessage() {}
 
 func (x *CatPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[73]
+	mi := &file_control_v1_control_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6431,7 +6508,7 @@ func (x *CatPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatPiece.ProtoReflect.Descriptor instead.
 func (*CatPiece) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{73}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *CatPiece) GetData() []byte {
@@ -6451,7 +6528,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[74]
+	mi := &file_control_v1_control_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6463,7 +6540,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[74]
+	mi := &file_control_v1_control_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6476,7 +6553,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{74}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *StatsRequest) GetSnapshot() string {
@@ -6503,7 +6580,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_control_v1_control_proto_msgTypes[75]
+	mi := &file_control_v1_control_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6515,7 +6592,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[75]
+	mi := &file_control_v1_control_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6528,7 +6605,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{75}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *StatsResponse) GetVault() *VaultStats {
@@ -6565,7 +6642,7 @@ type VaultStats struct {
 
 func (x *VaultStats) Reset() {
 	*x = VaultStats{}
-	mi := &file_control_v1_control_proto_msgTypes[76]
+	mi := &file_control_v1_control_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6577,7 +6654,7 @@ func (x *VaultStats) String() string {
 func (*VaultStats) ProtoMessage() {}
 
 func (x *VaultStats) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[76]
+	mi := &file_control_v1_control_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6590,7 +6667,7 @@ func (x *VaultStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VaultStats.ProtoReflect.Descriptor instead.
 func (*VaultStats) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{76}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *VaultStats) GetSnapshots() uint64 {
@@ -6690,7 +6767,7 @@ type AloneBytes struct {
 
 func (x *AloneBytes) Reset() {
 	*x = AloneBytes{}
-	mi := &file_control_v1_control_proto_msgTypes[77]
+	mi := &file_control_v1_control_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6702,7 +6779,7 @@ func (x *AloneBytes) String() string {
 func (*AloneBytes) ProtoMessage() {}
 
 func (x *AloneBytes) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[77]
+	mi := &file_control_v1_control_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6715,7 +6792,7 @@ func (x *AloneBytes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AloneBytes.ProtoReflect.Descriptor instead.
 func (*AloneBytes) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{77}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *AloneBytes) GetId() string {
@@ -6763,7 +6840,7 @@ type TreeStats struct {
 
 func (x *TreeStats) Reset() {
 	*x = TreeStats{}
-	mi := &file_control_v1_control_proto_msgTypes[78]
+	mi := &file_control_v1_control_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6775,7 +6852,7 @@ func (x *TreeStats) String() string {
 func (*TreeStats) ProtoMessage() {}
 
 func (x *TreeStats) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[78]
+	mi := &file_control_v1_control_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6788,7 +6865,7 @@ func (x *TreeStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TreeStats.ProtoReflect.Descriptor instead.
 func (*TreeStats) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{78}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *TreeStats) GetFiles() uint64 {
@@ -6876,7 +6953,7 @@ type KeepPolicy struct {
 
 func (x *KeepPolicy) Reset() {
 	*x = KeepPolicy{}
-	mi := &file_control_v1_control_proto_msgTypes[79]
+	mi := &file_control_v1_control_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6888,7 +6965,7 @@ func (x *KeepPolicy) String() string {
 func (*KeepPolicy) ProtoMessage() {}
 
 func (x *KeepPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[79]
+	mi := &file_control_v1_control_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6901,7 +6978,7 @@ func (x *KeepPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepPolicy.ProtoReflect.Descriptor instead.
 func (*KeepPolicy) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{79}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *KeepPolicy) GetLast() int32 {
@@ -7009,7 +7086,7 @@ type ForgetRequest struct {
 
 func (x *ForgetRequest) Reset() {
 	*x = ForgetRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[80]
+	mi := &file_control_v1_control_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7021,7 +7098,7 @@ func (x *ForgetRequest) String() string {
 func (*ForgetRequest) ProtoMessage() {}
 
 func (x *ForgetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[80]
+	mi := &file_control_v1_control_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7034,7 +7111,7 @@ func (x *ForgetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetRequest.ProtoReflect.Descriptor instead.
 func (*ForgetRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{80}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ForgetRequest) GetSnapshots() []string {
@@ -7089,7 +7166,7 @@ type ForgetResponse struct {
 
 func (x *ForgetResponse) Reset() {
 	*x = ForgetResponse{}
-	mi := &file_control_v1_control_proto_msgTypes[81]
+	mi := &file_control_v1_control_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7101,7 +7178,7 @@ func (x *ForgetResponse) String() string {
 func (*ForgetResponse) ProtoMessage() {}
 
 func (x *ForgetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[81]
+	mi := &file_control_v1_control_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7114,7 +7191,7 @@ func (x *ForgetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetResponse.ProtoReflect.Descriptor instead.
 func (*ForgetResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{81}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ForgetResponse) GetGroups() []*ForgetGroup {
@@ -7142,7 +7219,7 @@ type ForgetGroup struct {
 
 func (x *ForgetGroup) Reset() {
 	*x = ForgetGroup{}
-	mi := &file_control_v1_control_proto_msgTypes[82]
+	mi := &file_control_v1_control_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7154,7 +7231,7 @@ func (x *ForgetGroup) String() string {
 func (*ForgetGroup) ProtoMessage() {}
 
 func (x *ForgetGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[82]
+	mi := &file_control_v1_control_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7167,7 +7244,7 @@ func (x *ForgetGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetGroup.ProtoReflect.Descriptor instead.
 func (*ForgetGroup) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{82}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ForgetGroup) GetName() string {
@@ -7195,7 +7272,7 @@ type ForgetDecision struct {
 
 func (x *ForgetDecision) Reset() {
 	*x = ForgetDecision{}
-	mi := &file_control_v1_control_proto_msgTypes[83]
+	mi := &file_control_v1_control_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7207,7 +7284,7 @@ func (x *ForgetDecision) String() string {
 func (*ForgetDecision) ProtoMessage() {}
 
 func (x *ForgetDecision) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[83]
+	mi := &file_control_v1_control_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7220,7 +7297,7 @@ func (x *ForgetDecision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetDecision.ProtoReflect.Descriptor instead.
 func (*ForgetDecision) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{83}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ForgetDecision) GetSnapshot() *Snapshot {
@@ -7254,7 +7331,7 @@ type PruneRequest struct {
 
 func (x *PruneRequest) Reset() {
 	*x = PruneRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[84]
+	mi := &file_control_v1_control_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7266,7 +7343,7 @@ func (x *PruneRequest) String() string {
 func (*PruneRequest) ProtoMessage() {}
 
 func (x *PruneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[84]
+	mi := &file_control_v1_control_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7279,7 +7356,7 @@ func (x *PruneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneRequest.ProtoReflect.Descriptor instead.
 func (*PruneRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{84}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *PruneRequest) GetMaxWaste() float64 {
@@ -7309,7 +7386,7 @@ type PruneEvent struct {
 
 func (x *PruneEvent) Reset() {
 	*x = PruneEvent{}
-	mi := &file_control_v1_control_proto_msgTypes[85]
+	mi := &file_control_v1_control_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7321,7 +7398,7 @@ func (x *PruneEvent) String() string {
 func (*PruneEvent) ProtoMessage() {}
 
 func (x *PruneEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[85]
+	mi := &file_control_v1_control_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7334,7 +7411,7 @@ func (x *PruneEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneEvent.ProtoReflect.Descriptor instead.
 func (*PruneEvent) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{85}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *PruneEvent) GetEvent() isPruneEvent_Event {
@@ -7391,7 +7468,7 @@ type WorkProgress struct {
 
 func (x *WorkProgress) Reset() {
 	*x = WorkProgress{}
-	mi := &file_control_v1_control_proto_msgTypes[86]
+	mi := &file_control_v1_control_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7403,7 +7480,7 @@ func (x *WorkProgress) String() string {
 func (*WorkProgress) ProtoMessage() {}
 
 func (x *WorkProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[86]
+	mi := &file_control_v1_control_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7416,7 +7493,7 @@ func (x *WorkProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkProgress.ProtoReflect.Descriptor instead.
 func (*WorkProgress) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{86}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *WorkProgress) GetDoing() string {
@@ -7469,7 +7546,7 @@ type PruneSummary struct {
 
 func (x *PruneSummary) Reset() {
 	*x = PruneSummary{}
-	mi := &file_control_v1_control_proto_msgTypes[87]
+	mi := &file_control_v1_control_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7481,7 +7558,7 @@ func (x *PruneSummary) String() string {
 func (*PruneSummary) ProtoMessage() {}
 
 func (x *PruneSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[87]
+	mi := &file_control_v1_control_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7494,7 +7571,7 @@ func (x *PruneSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneSummary.ProtoReflect.Descriptor instead.
 func (*PruneSummary) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{87}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *PruneSummary) GetSnapshots() uint64 {
@@ -7604,7 +7681,7 @@ type CheckRequest struct {
 
 func (x *CheckRequest) Reset() {
 	*x = CheckRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[88]
+	mi := &file_control_v1_control_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7616,7 +7693,7 @@ func (x *CheckRequest) String() string {
 func (*CheckRequest) ProtoMessage() {}
 
 func (x *CheckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[88]
+	mi := &file_control_v1_control_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7629,7 +7706,7 @@ func (x *CheckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRequest.ProtoReflect.Descriptor instead.
 func (*CheckRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{88}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *CheckRequest) GetReadData() float64 {
@@ -7653,7 +7730,7 @@ type CheckEvent struct {
 
 func (x *CheckEvent) Reset() {
 	*x = CheckEvent{}
-	mi := &file_control_v1_control_proto_msgTypes[89]
+	mi := &file_control_v1_control_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7665,7 +7742,7 @@ func (x *CheckEvent) String() string {
 func (*CheckEvent) ProtoMessage() {}
 
 func (x *CheckEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[89]
+	mi := &file_control_v1_control_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7678,7 +7755,7 @@ func (x *CheckEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEvent.ProtoReflect.Descriptor instead.
 func (*CheckEvent) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{89}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *CheckEvent) GetEvent() isCheckEvent_Event {
@@ -7760,7 +7837,7 @@ type CheckSummary struct {
 
 func (x *CheckSummary) Reset() {
 	*x = CheckSummary{}
-	mi := &file_control_v1_control_proto_msgTypes[90]
+	mi := &file_control_v1_control_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7772,7 +7849,7 @@ func (x *CheckSummary) String() string {
 func (*CheckSummary) ProtoMessage() {}
 
 func (x *CheckSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[90]
+	mi := &file_control_v1_control_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7785,7 +7862,7 @@ func (x *CheckSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckSummary.ProtoReflect.Descriptor instead.
 func (*CheckSummary) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{90}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *CheckSummary) GetSegments() uint64 {
@@ -7904,7 +7981,7 @@ type DropOwnerRequest struct {
 
 func (x *DropOwnerRequest) Reset() {
 	*x = DropOwnerRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[91]
+	mi := &file_control_v1_control_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7916,7 +7993,7 @@ func (x *DropOwnerRequest) String() string {
 func (*DropOwnerRequest) ProtoMessage() {}
 
 func (x *DropOwnerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[91]
+	mi := &file_control_v1_control_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7929,7 +8006,7 @@ func (x *DropOwnerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropOwnerRequest.ProtoReflect.Descriptor instead.
 func (*DropOwnerRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{91}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *DropOwnerRequest) GetOwner() string {
@@ -7962,7 +8039,7 @@ type DropOwnerResponse struct {
 
 func (x *DropOwnerResponse) Reset() {
 	*x = DropOwnerResponse{}
-	mi := &file_control_v1_control_proto_msgTypes[92]
+	mi := &file_control_v1_control_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7974,7 +8051,7 @@ func (x *DropOwnerResponse) String() string {
 func (*DropOwnerResponse) ProtoMessage() {}
 
 func (x *DropOwnerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[92]
+	mi := &file_control_v1_control_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7987,7 +8064,7 @@ func (x *DropOwnerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropOwnerResponse.ProtoReflect.Descriptor instead.
 func (*DropOwnerResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{92}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *DropOwnerResponse) GetDropped() *HeldFor {
@@ -8007,7 +8084,7 @@ type AllowOwnerRequest struct {
 
 func (x *AllowOwnerRequest) Reset() {
 	*x = AllowOwnerRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[93]
+	mi := &file_control_v1_control_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8019,7 +8096,7 @@ func (x *AllowOwnerRequest) String() string {
 func (*AllowOwnerRequest) ProtoMessage() {}
 
 func (x *AllowOwnerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[93]
+	mi := &file_control_v1_control_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8032,7 +8109,7 @@ func (x *AllowOwnerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowOwnerRequest.ProtoReflect.Descriptor instead.
 func (*AllowOwnerRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{93}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *AllowOwnerRequest) GetOwner() string {
@@ -8059,7 +8136,7 @@ type AllowOwnerResponse struct {
 
 func (x *AllowOwnerResponse) Reset() {
 	*x = AllowOwnerResponse{}
-	mi := &file_control_v1_control_proto_msgTypes[94]
+	mi := &file_control_v1_control_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8071,7 +8148,7 @@ func (x *AllowOwnerResponse) String() string {
 func (*AllowOwnerResponse) ProtoMessage() {}
 
 func (x *AllowOwnerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[94]
+	mi := &file_control_v1_control_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8084,7 +8161,7 @@ func (x *AllowOwnerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowOwnerResponse.ProtoReflect.Descriptor instead.
 func (*AllowOwnerResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{94}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *AllowOwnerResponse) GetHeld() *HeldFor {
@@ -8118,7 +8195,7 @@ type AuditRecord struct {
 
 func (x *AuditRecord) Reset() {
 	*x = AuditRecord{}
-	mi := &file_control_v1_control_proto_msgTypes[95]
+	mi := &file_control_v1_control_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8130,7 +8207,7 @@ func (x *AuditRecord) String() string {
 func (*AuditRecord) ProtoMessage() {}
 
 func (x *AuditRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[95]
+	mi := &file_control_v1_control_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8143,7 +8220,7 @@ func (x *AuditRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditRecord.ProtoReflect.Descriptor instead.
 func (*AuditRecord) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{95}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *AuditRecord) GetGrade() string {
@@ -8210,7 +8287,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[96]
+	mi := &file_control_v1_control_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8222,7 +8299,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[96]
+	mi := &file_control_v1_control_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8235,7 +8312,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{96}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{97}
 }
 
 // DrainProgress comes after each shard; the last one says how it ended.
@@ -8253,7 +8330,7 @@ type DrainProgress struct {
 
 func (x *DrainProgress) Reset() {
 	*x = DrainProgress{}
-	mi := &file_control_v1_control_proto_msgTypes[97]
+	mi := &file_control_v1_control_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8265,7 +8342,7 @@ func (x *DrainProgress) String() string {
 func (*DrainProgress) ProtoMessage() {}
 
 func (x *DrainProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[97]
+	mi := &file_control_v1_control_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8278,7 +8355,7 @@ func (x *DrainProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainProgress.ProtoReflect.Descriptor instead.
 func (*DrainProgress) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{97}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *DrainProgress) GetShards() uint64 {
@@ -8332,7 +8409,7 @@ type SelfRequest struct {
 
 func (x *SelfRequest) Reset() {
 	*x = SelfRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[98]
+	mi := &file_control_v1_control_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8344,7 +8421,7 @@ func (x *SelfRequest) String() string {
 func (*SelfRequest) ProtoMessage() {}
 
 func (x *SelfRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[98]
+	mi := &file_control_v1_control_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8357,7 +8434,7 @@ func (x *SelfRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SelfRequest.ProtoReflect.Descriptor instead.
 func (*SelfRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{98}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *SelfRequest) GetSheetMade() bool {
@@ -8384,7 +8461,7 @@ type SelfResponse struct {
 
 func (x *SelfResponse) Reset() {
 	*x = SelfResponse{}
-	mi := &file_control_v1_control_proto_msgTypes[99]
+	mi := &file_control_v1_control_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8396,7 +8473,7 @@ func (x *SelfResponse) String() string {
 func (*SelfResponse) ProtoMessage() {}
 
 func (x *SelfResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[99]
+	mi := &file_control_v1_control_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8409,7 +8486,7 @@ func (x *SelfResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SelfResponse.ProtoReflect.Descriptor instead.
 func (*SelfResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{99}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *SelfResponse) GetPeer() string {
@@ -8480,7 +8557,7 @@ type SheetMember struct {
 
 func (x *SheetMember) Reset() {
 	*x = SheetMember{}
-	mi := &file_control_v1_control_proto_msgTypes[100]
+	mi := &file_control_v1_control_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8492,7 +8569,7 @@ func (x *SheetMember) String() string {
 func (*SheetMember) ProtoMessage() {}
 
 func (x *SheetMember) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[100]
+	mi := &file_control_v1_control_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8505,7 +8582,7 @@ func (x *SheetMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SheetMember.ProtoReflect.Descriptor instead.
 func (*SheetMember) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{100}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *SheetMember) GetPeer() string {
@@ -8546,7 +8623,7 @@ type DrillRequest struct {
 
 func (x *DrillRequest) Reset() {
 	*x = DrillRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[101]
+	mi := &file_control_v1_control_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8558,7 +8635,7 @@ func (x *DrillRequest) String() string {
 func (*DrillRequest) ProtoMessage() {}
 
 func (x *DrillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[101]
+	mi := &file_control_v1_control_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8571,7 +8648,7 @@ func (x *DrillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrillRequest.ProtoReflect.Descriptor instead.
 func (*DrillRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{101}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *DrillRequest) GetFiles() uint32 {
@@ -8609,7 +8686,7 @@ type DrillResult struct {
 
 func (x *DrillResult) Reset() {
 	*x = DrillResult{}
-	mi := &file_control_v1_control_proto_msgTypes[102]
+	mi := &file_control_v1_control_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8621,7 +8698,7 @@ func (x *DrillResult) String() string {
 func (*DrillResult) ProtoMessage() {}
 
 func (x *DrillResult) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[102]
+	mi := &file_control_v1_control_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8634,7 +8711,7 @@ func (x *DrillResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrillResult.ProtoReflect.Descriptor instead.
 func (*DrillResult) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{102}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *DrillResult) GetTimeUnix() int64 {
@@ -8737,7 +8814,7 @@ type ViewRequest struct {
 
 func (x *ViewRequest) Reset() {
 	*x = ViewRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[103]
+	mi := &file_control_v1_control_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8749,7 +8826,7 @@ func (x *ViewRequest) String() string {
 func (*ViewRequest) ProtoMessage() {}
 
 func (x *ViewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[103]
+	mi := &file_control_v1_control_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8762,7 +8839,7 @@ func (x *ViewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewRequest.ProtoReflect.Descriptor instead.
 func (*ViewRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{103}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ViewRequest) GetKeepBytes() uint64 {
@@ -8781,7 +8858,7 @@ type ViewOpened struct {
 
 func (x *ViewOpened) Reset() {
 	*x = ViewOpened{}
-	mi := &file_control_v1_control_proto_msgTypes[104]
+	mi := &file_control_v1_control_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8793,7 +8870,7 @@ func (x *ViewOpened) String() string {
 func (*ViewOpened) ProtoMessage() {}
 
 func (x *ViewOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[104]
+	mi := &file_control_v1_control_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8806,7 +8883,7 @@ func (x *ViewOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewOpened.ProtoReflect.Descriptor instead.
 func (*ViewOpened) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{104}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ViewOpened) GetView() uint64 {
@@ -8826,7 +8903,7 @@ type ViewSnapshotsRequest struct {
 
 func (x *ViewSnapshotsRequest) Reset() {
 	*x = ViewSnapshotsRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[105]
+	mi := &file_control_v1_control_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8838,7 +8915,7 @@ func (x *ViewSnapshotsRequest) String() string {
 func (*ViewSnapshotsRequest) ProtoMessage() {}
 
 func (x *ViewSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[105]
+	mi := &file_control_v1_control_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8851,7 +8928,7 @@ func (x *ViewSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ViewSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{105}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ViewSnapshotsRequest) GetView() uint64 {
@@ -8877,7 +8954,7 @@ type ViewSnapshotsResponse struct {
 
 func (x *ViewSnapshotsResponse) Reset() {
 	*x = ViewSnapshotsResponse{}
-	mi := &file_control_v1_control_proto_msgTypes[106]
+	mi := &file_control_v1_control_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8889,7 +8966,7 @@ func (x *ViewSnapshotsResponse) String() string {
 func (*ViewSnapshotsResponse) ProtoMessage() {}
 
 func (x *ViewSnapshotsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[106]
+	mi := &file_control_v1_control_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8902,7 +8979,7 @@ func (x *ViewSnapshotsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewSnapshotsResponse.ProtoReflect.Descriptor instead.
 func (*ViewSnapshotsResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{106}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ViewSnapshotsResponse) GetSnapshots() []*ViewSnapshot {
@@ -8926,7 +9003,7 @@ type ViewSnapshot struct {
 
 func (x *ViewSnapshot) Reset() {
 	*x = ViewSnapshot{}
-	mi := &file_control_v1_control_proto_msgTypes[107]
+	mi := &file_control_v1_control_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8938,7 +9015,7 @@ func (x *ViewSnapshot) String() string {
 func (*ViewSnapshot) ProtoMessage() {}
 
 func (x *ViewSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[107]
+	mi := &file_control_v1_control_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8951,7 +9028,7 @@ func (x *ViewSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewSnapshot.ProtoReflect.Descriptor instead.
 func (*ViewSnapshot) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{107}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *ViewSnapshot) GetId() []byte {
@@ -9007,7 +9084,7 @@ type ViewRef struct {
 
 func (x *ViewRef) Reset() {
 	*x = ViewRef{}
-	mi := &file_control_v1_control_proto_msgTypes[108]
+	mi := &file_control_v1_control_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9019,7 +9096,7 @@ func (x *ViewRef) String() string {
 func (*ViewRef) ProtoMessage() {}
 
 func (x *ViewRef) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[108]
+	mi := &file_control_v1_control_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9032,7 +9109,7 @@ func (x *ViewRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewRef.ProtoReflect.Descriptor instead.
 func (*ViewRef) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{108}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ViewRef) GetDepth() uint32 {
@@ -9066,7 +9143,7 @@ type ViewObject struct {
 
 func (x *ViewObject) Reset() {
 	*x = ViewObject{}
-	mi := &file_control_v1_control_proto_msgTypes[109]
+	mi := &file_control_v1_control_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9078,7 +9155,7 @@ func (x *ViewObject) String() string {
 func (*ViewObject) ProtoMessage() {}
 
 func (x *ViewObject) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[109]
+	mi := &file_control_v1_control_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9091,7 +9168,7 @@ func (x *ViewObject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewObject.ProtoReflect.Descriptor instead.
 func (*ViewObject) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{109}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ViewObject) GetView() uint64 {
@@ -9117,7 +9194,7 @@ type ViewNodes struct {
 
 func (x *ViewNodes) Reset() {
 	*x = ViewNodes{}
-	mi := &file_control_v1_control_proto_msgTypes[110]
+	mi := &file_control_v1_control_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9129,7 +9206,7 @@ func (x *ViewNodes) String() string {
 func (*ViewNodes) ProtoMessage() {}
 
 func (x *ViewNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[110]
+	mi := &file_control_v1_control_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9142,7 +9219,7 @@ func (x *ViewNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewNodes.ProtoReflect.Descriptor instead.
 func (*ViewNodes) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{110}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ViewNodes) GetNodes() [][]byte {
@@ -9164,7 +9241,7 @@ type ViewReadRequest struct {
 
 func (x *ViewReadRequest) Reset() {
 	*x = ViewReadRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[111]
+	mi := &file_control_v1_control_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9176,7 +9253,7 @@ func (x *ViewReadRequest) String() string {
 func (*ViewReadRequest) ProtoMessage() {}
 
 func (x *ViewReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[111]
+	mi := &file_control_v1_control_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9189,7 +9266,7 @@ func (x *ViewReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewReadRequest.ProtoReflect.Descriptor instead.
 func (*ViewReadRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{111}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ViewReadRequest) GetView() uint64 {
@@ -9230,7 +9307,7 @@ type ViewPiece struct {
 
 func (x *ViewPiece) Reset() {
 	*x = ViewPiece{}
-	mi := &file_control_v1_control_proto_msgTypes[112]
+	mi := &file_control_v1_control_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9242,7 +9319,7 @@ func (x *ViewPiece) String() string {
 func (*ViewPiece) ProtoMessage() {}
 
 func (x *ViewPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[112]
+	mi := &file_control_v1_control_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9255,7 +9332,7 @@ func (x *ViewPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewPiece.ProtoReflect.Descriptor instead.
 func (*ViewPiece) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{112}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ViewPiece) GetData() []byte {
@@ -9280,7 +9357,7 @@ type TrashRequest struct {
 
 func (x *TrashRequest) Reset() {
 	*x = TrashRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[113]
+	mi := &file_control_v1_control_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9292,7 +9369,7 @@ func (x *TrashRequest) String() string {
 func (*TrashRequest) ProtoMessage() {}
 
 func (x *TrashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[113]
+	mi := &file_control_v1_control_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9305,7 +9382,7 @@ func (x *TrashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrashRequest.ProtoReflect.Descriptor instead.
 func (*TrashRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{113}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{114}
 }
 
 type EmptyTrashRequest struct {
@@ -9318,7 +9395,7 @@ type EmptyTrashRequest struct {
 
 func (x *EmptyTrashRequest) Reset() {
 	*x = EmptyTrashRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[114]
+	mi := &file_control_v1_control_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9330,7 +9407,7 @@ func (x *EmptyTrashRequest) String() string {
 func (*EmptyTrashRequest) ProtoMessage() {}
 
 func (x *EmptyTrashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[114]
+	mi := &file_control_v1_control_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9343,7 +9420,7 @@ func (x *EmptyTrashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmptyTrashRequest.ProtoReflect.Descriptor instead.
 func (*EmptyTrashRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{114}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *EmptyTrashRequest) GetOwner() string {
@@ -9370,7 +9447,7 @@ type TrashResponse struct {
 
 func (x *TrashResponse) Reset() {
 	*x = TrashResponse{}
-	mi := &file_control_v1_control_proto_msgTypes[115]
+	mi := &file_control_v1_control_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9382,7 +9459,7 @@ func (x *TrashResponse) String() string {
 func (*TrashResponse) ProtoMessage() {}
 
 func (x *TrashResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[115]
+	mi := &file_control_v1_control_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9395,7 +9472,7 @@ func (x *TrashResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrashResponse.ProtoReflect.Descriptor instead.
 func (*TrashResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{115}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *TrashResponse) GetOwners() []*TrashOf {
@@ -9426,7 +9503,7 @@ type TrashOf struct {
 
 func (x *TrashOf) Reset() {
 	*x = TrashOf{}
-	mi := &file_control_v1_control_proto_msgTypes[116]
+	mi := &file_control_v1_control_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9438,7 +9515,7 @@ func (x *TrashOf) String() string {
 func (*TrashOf) ProtoMessage() {}
 
 func (x *TrashOf) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[116]
+	mi := &file_control_v1_control_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9451,7 +9528,7 @@ func (x *TrashOf) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrashOf.ProtoReflect.Descriptor instead.
 func (*TrashOf) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{116}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *TrashOf) GetOwner() string {
@@ -9507,7 +9584,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[117]
+	mi := &file_control_v1_control_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9519,7 +9596,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[117]
+	mi := &file_control_v1_control_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9532,7 +9609,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{117}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *PauseRequest) GetForSeconds() uint64 {
@@ -9566,7 +9643,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_control_v1_control_proto_msgTypes[118]
+	mi := &file_control_v1_control_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9578,7 +9655,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[118]
+	mi := &file_control_v1_control_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9591,7 +9668,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{118}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *PauseResponse) GetUntilUnix() int64 {
@@ -9616,7 +9693,7 @@ type ResumeRequest struct {
 
 func (x *ResumeRequest) Reset() {
 	*x = ResumeRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[119]
+	mi := &file_control_v1_control_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9628,7 +9705,7 @@ func (x *ResumeRequest) String() string {
 func (*ResumeRequest) ProtoMessage() {}
 
 func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[119]
+	mi := &file_control_v1_control_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9641,7 +9718,7 @@ func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{119}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{120}
 }
 
 type ResumeResponse struct {
@@ -9654,7 +9731,7 @@ type ResumeResponse struct {
 
 func (x *ResumeResponse) Reset() {
 	*x = ResumeResponse{}
-	mi := &file_control_v1_control_proto_msgTypes[120]
+	mi := &file_control_v1_control_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9666,7 +9743,7 @@ func (x *ResumeResponse) String() string {
 func (*ResumeResponse) ProtoMessage() {}
 
 func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[120]
+	mi := &file_control_v1_control_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9679,7 +9756,7 @@ func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{120}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ResumeResponse) GetWasPaused() bool {
@@ -9718,7 +9795,7 @@ type Donating struct {
 
 func (x *Donating) Reset() {
 	*x = Donating{}
-	mi := &file_control_v1_control_proto_msgTypes[121]
+	mi := &file_control_v1_control_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9730,7 +9807,7 @@ func (x *Donating) String() string {
 func (*Donating) ProtoMessage() {}
 
 func (x *Donating) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[121]
+	mi := &file_control_v1_control_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9743,7 +9820,7 @@ func (x *Donating) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Donating.ProtoReflect.Descriptor instead.
 func (*Donating) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{121}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *Donating) GetAllowed() uint32 {
@@ -9848,7 +9925,7 @@ type DonateReason struct {
 
 func (x *DonateReason) Reset() {
 	*x = DonateReason{}
-	mi := &file_control_v1_control_proto_msgTypes[122]
+	mi := &file_control_v1_control_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9860,7 +9937,7 @@ func (x *DonateReason) String() string {
 func (*DonateReason) ProtoMessage() {}
 
 func (x *DonateReason) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[122]
+	mi := &file_control_v1_control_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9873,7 +9950,7 @@ func (x *DonateReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DonateReason.ProtoReflect.Descriptor instead.
 func (*DonateReason) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{122}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *DonateReason) GetRule() string {
@@ -9909,7 +9986,7 @@ type DonatePause struct {
 
 func (x *DonatePause) Reset() {
 	*x = DonatePause{}
-	mi := &file_control_v1_control_proto_msgTypes[123]
+	mi := &file_control_v1_control_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9921,7 +9998,7 @@ func (x *DonatePause) String() string {
 func (*DonatePause) ProtoMessage() {}
 
 func (x *DonatePause) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[123]
+	mi := &file_control_v1_control_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9934,7 +10011,7 @@ func (x *DonatePause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DonatePause.ProtoReflect.Descriptor instead.
 func (*DonatePause) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{123}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *DonatePause) GetBy() string {
@@ -9992,7 +10069,7 @@ type DonateFacts struct {
 
 func (x *DonateFacts) Reset() {
 	*x = DonateFacts{}
-	mi := &file_control_v1_control_proto_msgTypes[124]
+	mi := &file_control_v1_control_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10004,7 +10081,7 @@ func (x *DonateFacts) String() string {
 func (*DonateFacts) ProtoMessage() {}
 
 func (x *DonateFacts) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[124]
+	mi := &file_control_v1_control_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10017,7 +10094,7 @@ func (x *DonateFacts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DonateFacts.ProtoReflect.Descriptor instead.
 func (*DonateFacts) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{124}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *DonateFacts) GetAtUnix() int64 {
@@ -10168,7 +10245,7 @@ type OwnerWork struct {
 
 func (x *OwnerWork) Reset() {
 	*x = OwnerWork{}
-	mi := &file_control_v1_control_proto_msgTypes[125]
+	mi := &file_control_v1_control_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10180,7 +10257,7 @@ func (x *OwnerWork) String() string {
 func (*OwnerWork) ProtoMessage() {}
 
 func (x *OwnerWork) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[125]
+	mi := &file_control_v1_control_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10193,7 +10270,7 @@ func (x *OwnerWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OwnerWork.ProtoReflect.Descriptor instead.
 func (*OwnerWork) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{125}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *OwnerWork) GetOwner() string {
@@ -10297,7 +10374,7 @@ type SubmitRequest struct {
 
 func (x *SubmitRequest) Reset() {
 	*x = SubmitRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[126]
+	mi := &file_control_v1_control_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10309,7 +10386,7 @@ func (x *SubmitRequest) String() string {
 func (*SubmitRequest) ProtoMessage() {}
 
 func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[126]
+	mi := &file_control_v1_control_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10322,7 +10399,7 @@ func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRequest.ProtoReflect.Descriptor instead.
 func (*SubmitRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{126}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *SubmitRequest) GetRequest() isSubmitRequest_Request {
@@ -10406,7 +10483,7 @@ type SubmitPlan struct {
 
 func (x *SubmitPlan) Reset() {
 	*x = SubmitPlan{}
-	mi := &file_control_v1_control_proto_msgTypes[127]
+	mi := &file_control_v1_control_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10418,7 +10495,7 @@ func (x *SubmitPlan) String() string {
 func (*SubmitPlan) ProtoMessage() {}
 
 func (x *SubmitPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[127]
+	mi := &file_control_v1_control_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10431,7 +10508,7 @@ func (x *SubmitPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitPlan.ProtoReflect.Descriptor instead.
 func (*SubmitPlan) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{127}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *SubmitPlan) GetPlan() []byte {
@@ -10458,7 +10535,7 @@ type SubmitContent struct {
 
 func (x *SubmitContent) Reset() {
 	*x = SubmitContent{}
-	mi := &file_control_v1_control_proto_msgTypes[128]
+	mi := &file_control_v1_control_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10470,7 +10547,7 @@ func (x *SubmitContent) String() string {
 func (*SubmitContent) ProtoMessage() {}
 
 func (x *SubmitContent) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[128]
+	mi := &file_control_v1_control_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10483,7 +10560,7 @@ func (x *SubmitContent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitContent.ProtoReflect.Descriptor instead.
 func (*SubmitContent) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{128}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *SubmitContent) GetId() []byte {
@@ -10508,7 +10585,7 @@ type SubmitEnd struct {
 
 func (x *SubmitEnd) Reset() {
 	*x = SubmitEnd{}
-	mi := &file_control_v1_control_proto_msgTypes[129]
+	mi := &file_control_v1_control_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10520,7 +10597,7 @@ func (x *SubmitEnd) String() string {
 func (*SubmitEnd) ProtoMessage() {}
 
 func (x *SubmitEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[129]
+	mi := &file_control_v1_control_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10533,7 +10610,7 @@ func (x *SubmitEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitEnd.ProtoReflect.Descriptor instead.
 func (*SubmitEnd) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{129}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{130}
 }
 
 type SubmitResponse struct {
@@ -10548,7 +10625,7 @@ type SubmitResponse struct {
 
 func (x *SubmitResponse) Reset() {
 	*x = SubmitResponse{}
-	mi := &file_control_v1_control_proto_msgTypes[130]
+	mi := &file_control_v1_control_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10560,7 +10637,7 @@ func (x *SubmitResponse) String() string {
 func (*SubmitResponse) ProtoMessage() {}
 
 func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[130]
+	mi := &file_control_v1_control_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10573,7 +10650,7 @@ func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitResponse.ProtoReflect.Descriptor instead.
 func (*SubmitResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{130}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *SubmitResponse) GetJob() string {
@@ -10612,7 +10689,7 @@ type JobsRequest struct {
 
 func (x *JobsRequest) Reset() {
 	*x = JobsRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[131]
+	mi := &file_control_v1_control_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10624,7 +10701,7 @@ func (x *JobsRequest) String() string {
 func (*JobsRequest) ProtoMessage() {}
 
 func (x *JobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[131]
+	mi := &file_control_v1_control_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10637,7 +10714,7 @@ func (x *JobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobsRequest.ProtoReflect.Descriptor instead.
 func (*JobsRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{131}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{132}
 }
 
 type JobsResponse struct {
@@ -10650,7 +10727,7 @@ type JobsResponse struct {
 
 func (x *JobsResponse) Reset() {
 	*x = JobsResponse{}
-	mi := &file_control_v1_control_proto_msgTypes[132]
+	mi := &file_control_v1_control_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10662,7 +10739,7 @@ func (x *JobsResponse) String() string {
 func (*JobsResponse) ProtoMessage() {}
 
 func (x *JobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[132]
+	mi := &file_control_v1_control_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10675,7 +10752,7 @@ func (x *JobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobsResponse.ProtoReflect.Descriptor instead.
 func (*JobsResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{132}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *JobsResponse) GetJobs() []*JobInfo {
@@ -10701,7 +10778,7 @@ type JobRequest struct {
 
 func (x *JobRequest) Reset() {
 	*x = JobRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[133]
+	mi := &file_control_v1_control_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10713,7 +10790,7 @@ func (x *JobRequest) String() string {
 func (*JobRequest) ProtoMessage() {}
 
 func (x *JobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[133]
+	mi := &file_control_v1_control_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10726,7 +10803,7 @@ func (x *JobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobRequest.ProtoReflect.Descriptor instead.
 func (*JobRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{133}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *JobRequest) GetJob() string {
@@ -10764,7 +10841,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_control_v1_control_proto_msgTypes[134]
+	mi := &file_control_v1_control_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10776,7 +10853,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[134]
+	mi := &file_control_v1_control_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10789,7 +10866,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{134}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *JobInfo) GetId() string {
@@ -10949,7 +11026,7 @@ type JobStep struct {
 
 func (x *JobStep) Reset() {
 	*x = JobStep{}
-	mi := &file_control_v1_control_proto_msgTypes[135]
+	mi := &file_control_v1_control_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10961,7 +11038,7 @@ func (x *JobStep) String() string {
 func (*JobStep) ProtoMessage() {}
 
 func (x *JobStep) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[135]
+	mi := &file_control_v1_control_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10974,7 +11051,7 @@ func (x *JobStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStep.ProtoReflect.Descriptor instead.
 func (*JobStep) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{135}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *JobStep) GetName() string {
@@ -11052,7 +11129,7 @@ type JobPeer struct {
 
 func (x *JobPeer) Reset() {
 	*x = JobPeer{}
-	mi := &file_control_v1_control_proto_msgTypes[136]
+	mi := &file_control_v1_control_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11064,7 +11141,7 @@ func (x *JobPeer) String() string {
 func (*JobPeer) ProtoMessage() {}
 
 func (x *JobPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[136]
+	mi := &file_control_v1_control_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11077,7 +11154,7 @@ func (x *JobPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPeer.ProtoReflect.Descriptor instead.
 func (*JobPeer) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{136}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *JobPeer) GetId() string {
@@ -11120,7 +11197,7 @@ type JobResultsRequest struct {
 
 func (x *JobResultsRequest) Reset() {
 	*x = JobResultsRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[137]
+	mi := &file_control_v1_control_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11132,7 +11209,7 @@ func (x *JobResultsRequest) String() string {
 func (*JobResultsRequest) ProtoMessage() {}
 
 func (x *JobResultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[137]
+	mi := &file_control_v1_control_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11145,7 +11222,7 @@ func (x *JobResultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobResultsRequest.ProtoReflect.Descriptor instead.
 func (*JobResultsRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{137}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *JobResultsRequest) GetJob() string {
@@ -11191,7 +11268,7 @@ type JobEvent struct {
 
 func (x *JobEvent) Reset() {
 	*x = JobEvent{}
-	mi := &file_control_v1_control_proto_msgTypes[138]
+	mi := &file_control_v1_control_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11203,7 +11280,7 @@ func (x *JobEvent) String() string {
 func (*JobEvent) ProtoMessage() {}
 
 func (x *JobEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[138]
+	mi := &file_control_v1_control_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11216,7 +11293,7 @@ func (x *JobEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobEvent.ProtoReflect.Descriptor instead.
 func (*JobEvent) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{138}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *JobEvent) GetEvent() isJobEvent_Event {
@@ -11315,7 +11392,7 @@ type JobTask struct {
 
 func (x *JobTask) Reset() {
 	*x = JobTask{}
-	mi := &file_control_v1_control_proto_msgTypes[139]
+	mi := &file_control_v1_control_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11327,7 +11404,7 @@ func (x *JobTask) String() string {
 func (*JobTask) ProtoMessage() {}
 
 func (x *JobTask) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[139]
+	mi := &file_control_v1_control_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11340,7 +11417,7 @@ func (x *JobTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobTask.ProtoReflect.Descriptor instead.
 func (*JobTask) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{139}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *JobTask) GetIndex() uint64 {
@@ -11472,7 +11549,7 @@ type WhyJobRequest struct {
 
 func (x *WhyJobRequest) Reset() {
 	*x = WhyJobRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[140]
+	mi := &file_control_v1_control_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11484,7 +11561,7 @@ func (x *WhyJobRequest) String() string {
 func (*WhyJobRequest) ProtoMessage() {}
 
 func (x *WhyJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[140]
+	mi := &file_control_v1_control_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11497,7 +11574,7 @@ func (x *WhyJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WhyJobRequest.ProtoReflect.Descriptor instead.
 func (*WhyJobRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{140}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *WhyJobRequest) GetJob() string {
@@ -11527,7 +11604,7 @@ type WhyJobResponse struct {
 
 func (x *WhyJobResponse) Reset() {
 	*x = WhyJobResponse{}
-	mi := &file_control_v1_control_proto_msgTypes[141]
+	mi := &file_control_v1_control_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11539,7 +11616,7 @@ func (x *WhyJobResponse) String() string {
 func (*WhyJobResponse) ProtoMessage() {}
 
 func (x *WhyJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[141]
+	mi := &file_control_v1_control_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11552,7 +11629,7 @@ func (x *WhyJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WhyJobResponse.ProtoReflect.Descriptor instead.
 func (*WhyJobResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{141}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *WhyJobResponse) GetStep() string {
@@ -11602,7 +11679,7 @@ type JobCandidate struct {
 
 func (x *JobCandidate) Reset() {
 	*x = JobCandidate{}
-	mi := &file_control_v1_control_proto_msgTypes[142]
+	mi := &file_control_v1_control_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11614,7 +11691,7 @@ func (x *JobCandidate) String() string {
 func (*JobCandidate) ProtoMessage() {}
 
 func (x *JobCandidate) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[142]
+	mi := &file_control_v1_control_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11627,7 +11704,7 @@ func (x *JobCandidate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCandidate.ProtoReflect.Descriptor instead.
 func (*JobCandidate) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{142}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *JobCandidate) GetId() string {
@@ -11666,7 +11743,7 @@ type ConfigReloadRequest struct {
 
 func (x *ConfigReloadRequest) Reset() {
 	*x = ConfigReloadRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[143]
+	mi := &file_control_v1_control_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11678,7 +11755,7 @@ func (x *ConfigReloadRequest) String() string {
 func (*ConfigReloadRequest) ProtoMessage() {}
 
 func (x *ConfigReloadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[143]
+	mi := &file_control_v1_control_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11691,7 +11768,7 @@ func (x *ConfigReloadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigReloadRequest.ProtoReflect.Descriptor instead.
 func (*ConfigReloadRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{143}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{144}
 }
 
 type ConfigReloadResponse struct {
@@ -11704,7 +11781,7 @@ type ConfigReloadResponse struct {
 
 func (x *ConfigReloadResponse) Reset() {
 	*x = ConfigReloadResponse{}
-	mi := &file_control_v1_control_proto_msgTypes[144]
+	mi := &file_control_v1_control_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11716,7 +11793,7 @@ func (x *ConfigReloadResponse) String() string {
 func (*ConfigReloadResponse) ProtoMessage() {}
 
 func (x *ConfigReloadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[144]
+	mi := &file_control_v1_control_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11729,7 +11806,7 @@ func (x *ConfigReloadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigReloadResponse.ProtoReflect.Descriptor instead.
 func (*ConfigReloadResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{144}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *ConfigReloadResponse) GetApplied() []string {
@@ -11754,7 +11831,7 @@ type ConfigValuesRequest struct {
 
 func (x *ConfigValuesRequest) Reset() {
 	*x = ConfigValuesRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[145]
+	mi := &file_control_v1_control_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11766,7 +11843,7 @@ func (x *ConfigValuesRequest) String() string {
 func (*ConfigValuesRequest) ProtoMessage() {}
 
 func (x *ConfigValuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[145]
+	mi := &file_control_v1_control_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11779,7 +11856,7 @@ func (x *ConfigValuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigValuesRequest.ProtoReflect.Descriptor instead.
 func (*ConfigValuesRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{145}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{146}
 }
 
 type ConfigValuesResponse struct {
@@ -11791,7 +11868,7 @@ type ConfigValuesResponse struct {
 
 func (x *ConfigValuesResponse) Reset() {
 	*x = ConfigValuesResponse{}
-	mi := &file_control_v1_control_proto_msgTypes[146]
+	mi := &file_control_v1_control_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11803,7 +11880,7 @@ func (x *ConfigValuesResponse) String() string {
 func (*ConfigValuesResponse) ProtoMessage() {}
 
 func (x *ConfigValuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[146]
+	mi := &file_control_v1_control_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11816,7 +11893,7 @@ func (x *ConfigValuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigValuesResponse.ProtoReflect.Descriptor instead.
 func (*ConfigValuesResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{146}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *ConfigValuesResponse) GetValues() []*ConfigValue {
@@ -11839,7 +11916,7 @@ type ConfigValue struct {
 
 func (x *ConfigValue) Reset() {
 	*x = ConfigValue{}
-	mi := &file_control_v1_control_proto_msgTypes[147]
+	mi := &file_control_v1_control_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11851,7 +11928,7 @@ func (x *ConfigValue) String() string {
 func (*ConfigValue) ProtoMessage() {}
 
 func (x *ConfigValue) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[147]
+	mi := &file_control_v1_control_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11864,7 +11941,7 @@ func (x *ConfigValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigValue.ProtoReflect.Descriptor instead.
 func (*ConfigValue) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{147}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ConfigValue) GetKey() string {
@@ -11910,7 +11987,7 @@ type OutsideRequest struct {
 
 func (x *OutsideRequest) Reset() {
 	*x = OutsideRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[148]
+	mi := &file_control_v1_control_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11922,7 +11999,7 @@ func (x *OutsideRequest) String() string {
 func (*OutsideRequest) ProtoMessage() {}
 
 func (x *OutsideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[148]
+	mi := &file_control_v1_control_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11935,7 +12012,7 @@ func (x *OutsideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutsideRequest.ProtoReflect.Descriptor instead.
 func (*OutsideRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{148}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{149}
 }
 
 type OutsideResponse struct {
@@ -11947,7 +12024,7 @@ type OutsideResponse struct {
 
 func (x *OutsideResponse) Reset() {
 	*x = OutsideResponse{}
-	mi := &file_control_v1_control_proto_msgTypes[149]
+	mi := &file_control_v1_control_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11959,7 +12036,7 @@ func (x *OutsideResponse) String() string {
 func (*OutsideResponse) ProtoMessage() {}
 
 func (x *OutsideResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[149]
+	mi := &file_control_v1_control_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11972,7 +12049,7 @@ func (x *OutsideResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutsideResponse.ProtoReflect.Descriptor instead.
 func (*OutsideResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{149}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *OutsideResponse) GetViews() []*OutsideView {
@@ -11996,7 +12073,7 @@ type OutsideView struct {
 
 func (x *OutsideView) Reset() {
 	*x = OutsideView{}
-	mi := &file_control_v1_control_proto_msgTypes[150]
+	mi := &file_control_v1_control_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12008,7 +12085,7 @@ func (x *OutsideView) String() string {
 func (*OutsideView) ProtoMessage() {}
 
 func (x *OutsideView) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[150]
+	mi := &file_control_v1_control_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12021,7 +12098,7 @@ func (x *OutsideView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutsideView.ProtoReflect.Descriptor instead.
 func (*OutsideView) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{150}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *OutsideView) GetId() string {
@@ -12074,7 +12151,7 @@ type NotifyTestRequest struct {
 
 func (x *NotifyTestRequest) Reset() {
 	*x = NotifyTestRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[151]
+	mi := &file_control_v1_control_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12086,7 +12163,7 @@ func (x *NotifyTestRequest) String() string {
 func (*NotifyTestRequest) ProtoMessage() {}
 
 func (x *NotifyTestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[151]
+	mi := &file_control_v1_control_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12099,7 +12176,7 @@ func (x *NotifyTestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyTestRequest.ProtoReflect.Descriptor instead.
 func (*NotifyTestRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{151}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{152}
 }
 
 type NotifyTestResponse struct {
@@ -12112,7 +12189,7 @@ type NotifyTestResponse struct {
 
 func (x *NotifyTestResponse) Reset() {
 	*x = NotifyTestResponse{}
-	mi := &file_control_v1_control_proto_msgTypes[152]
+	mi := &file_control_v1_control_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12124,7 +12201,7 @@ func (x *NotifyTestResponse) String() string {
 func (*NotifyTestResponse) ProtoMessage() {}
 
 func (x *NotifyTestResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[152]
+	mi := &file_control_v1_control_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12137,7 +12214,7 @@ func (x *NotifyTestResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyTestResponse.ProtoReflect.Descriptor instead.
 func (*NotifyTestResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{152}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *NotifyTestResponse) GetChannels() []*NotifyTested {
@@ -12165,7 +12242,7 @@ type NotifyTested struct {
 
 func (x *NotifyTested) Reset() {
 	*x = NotifyTested{}
-	mi := &file_control_v1_control_proto_msgTypes[153]
+	mi := &file_control_v1_control_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12177,7 +12254,7 @@ func (x *NotifyTested) String() string {
 func (*NotifyTested) ProtoMessage() {}
 
 func (x *NotifyTested) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[153]
+	mi := &file_control_v1_control_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12190,7 +12267,7 @@ func (x *NotifyTested) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyTested.ProtoReflect.Descriptor instead.
 func (*NotifyTested) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{153}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *NotifyTested) GetChannel() string {
@@ -12224,7 +12301,7 @@ type NotifyFriendsRequest struct {
 
 func (x *NotifyFriendsRequest) Reset() {
 	*x = NotifyFriendsRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[154]
+	mi := &file_control_v1_control_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12236,7 +12313,7 @@ func (x *NotifyFriendsRequest) String() string {
 func (*NotifyFriendsRequest) ProtoMessage() {}
 
 func (x *NotifyFriendsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[154]
+	mi := &file_control_v1_control_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12249,7 +12326,7 @@ func (x *NotifyFriendsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyFriendsRequest.ProtoReflect.Descriptor instead.
 func (*NotifyFriendsRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{154}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *NotifyFriendsRequest) GetAccept() string {
@@ -12276,7 +12353,7 @@ type NotifyFriendsResponse struct {
 
 func (x *NotifyFriendsResponse) Reset() {
 	*x = NotifyFriendsResponse{}
-	mi := &file_control_v1_control_proto_msgTypes[155]
+	mi := &file_control_v1_control_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12288,7 +12365,7 @@ func (x *NotifyFriendsResponse) String() string {
 func (*NotifyFriendsResponse) ProtoMessage() {}
 
 func (x *NotifyFriendsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[155]
+	mi := &file_control_v1_control_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12301,7 +12378,7 @@ func (x *NotifyFriendsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyFriendsResponse.ProtoReflect.Descriptor instead.
 func (*NotifyFriendsResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{155}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *NotifyFriendsResponse) GetFriends() []*NotifyFriend {
@@ -12333,7 +12410,7 @@ type NotifyFriend struct {
 
 func (x *NotifyFriend) Reset() {
 	*x = NotifyFriend{}
-	mi := &file_control_v1_control_proto_msgTypes[156]
+	mi := &file_control_v1_control_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12345,7 +12422,7 @@ func (x *NotifyFriend) String() string {
 func (*NotifyFriend) ProtoMessage() {}
 
 func (x *NotifyFriend) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[156]
+	mi := &file_control_v1_control_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12358,7 +12435,7 @@ func (x *NotifyFriend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyFriend.ProtoReflect.Descriptor instead.
 func (*NotifyFriend) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{156}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *NotifyFriend) GetName() string {
@@ -12411,7 +12488,7 @@ type OpenPageRequest struct {
 
 func (x *OpenPageRequest) Reset() {
 	*x = OpenPageRequest{}
-	mi := &file_control_v1_control_proto_msgTypes[157]
+	mi := &file_control_v1_control_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12423,7 +12500,7 @@ func (x *OpenPageRequest) String() string {
 func (*OpenPageRequest) ProtoMessage() {}
 
 func (x *OpenPageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[157]
+	mi := &file_control_v1_control_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12436,7 +12513,7 @@ func (x *OpenPageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenPageRequest.ProtoReflect.Descriptor instead.
 func (*OpenPageRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{157}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{158}
 }
 
 type OpenPageResponse struct {
@@ -12448,7 +12525,7 @@ type OpenPageResponse struct {
 
 func (x *OpenPageResponse) Reset() {
 	*x = OpenPageResponse{}
-	mi := &file_control_v1_control_proto_msgTypes[158]
+	mi := &file_control_v1_control_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12460,7 +12537,7 @@ func (x *OpenPageResponse) String() string {
 func (*OpenPageResponse) ProtoMessage() {}
 
 func (x *OpenPageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_control_proto_msgTypes[158]
+	mi := &file_control_v1_control_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12473,7 +12550,7 @@ func (x *OpenPageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenPageResponse.ProtoReflect.Descriptor instead.
 func (*OpenPageResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_control_proto_rawDescGZIP(), []int{158}
+	return file_control_v1_control_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *OpenPageResponse) GetUrl() string {
@@ -12838,13 +12915,17 @@ const file_control_v1_control_proto_rawDesc = "" +
 	"\x05items\x18\f \x01(\bR\x05items\x12\x1e\n" +
 	"\n" +
 	"everything\x18\r \x01(\bR\n" +
-	"everything\"\x8a\x02\n" +
+	"everything\"\xc6\x02\n" +
 	"\fRestoreEvent\x12@\n" +
 	"\bprogress\x18\x01 \x01(\v2\".gotong.control.v1.RestoreProgressH\x00R\bprogress\x12:\n" +
 	"\askipped\x18\x02 \x01(\v2\x1e.gotong.control.v1.SkippedItemH\x00R\askipped\x12=\n" +
 	"\asummary\x18\x03 \x01(\v2!.gotong.control.v1.RestoreSummaryH\x00R\asummary\x124\n" +
-	"\x04item\x18\x04 \x01(\v2\x1e.gotong.control.v1.RestoreItemH\x00R\x04itemB\a\n" +
-	"\x05event\"9\n" +
+	"\x04item\x18\x04 \x01(\v2\x1e.gotong.control.v1.RestoreItemH\x00R\x04item\x12:\n" +
+	"\arenamed\x18\x05 \x01(\v2\x1e.gotong.control.v1.RenamedItemH\x00R\arenamedB\a\n" +
+	"\x05event\"3\n" +
+	"\vRenamedItem\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\fR\x04path\x12\x10\n" +
+	"\x03was\x18\x02 \x01(\fR\x03was\"9\n" +
 	"\vRestoreItem\x12\x16\n" +
 	"\x06action\x18\x01 \x01(\tR\x06action\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\fR\x04path\"\xe1\x01\n" +
@@ -12856,7 +12937,7 @@ const file_control_v1_control_proto_rawDesc = "" +
 	"\vtotal_bytes\x18\x04 \x01(\x04R\n" +
 	"totalBytes\x127\n" +
 	"\aholders\x18\x05 \x03(\v2\x1d.gotong.control.v1.HolderRateR\aholders\x12'\n" +
-	"\x0fduplicate_bytes\x18\x06 \x01(\x04R\x0eduplicateBytes\"\xac\x04\n" +
+	"\x0fduplicate_bytes\x18\x06 \x01(\x04R\x0eduplicateBytes\"\xc6\x04\n" +
 	"\x0eRestoreSummary\x12\x14\n" +
 	"\x05files\x18\x01 \x01(\x04R\x05files\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x18\n" +
@@ -12874,7 +12955,8 @@ const file_control_v1_control_proto_rawDesc = "" +
 	"\x04lost\x18\r \x01(\x04R\x04lost\x12\x18\n" +
 	"\amissing\x18\x0e \x03(\tR\amissing\x12\x19\n" +
 	"\bleft_out\x18\x0f \x03(\tR\aleftOut\x12\x1c\n" +
-	"\tsnapshots\x18\x10 \x01(\rR\tsnapshots\x1a:\n" +
+	"\tsnapshots\x18\x10 \x01(\rR\tsnapshots\x12\x18\n" +
+	"\arenamed\x18\x11 \x01(\x04R\arenamed\x1a:\n" +
 	"\fActionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xba\x02\n" +
@@ -13636,7 +13718,7 @@ func file_control_v1_control_proto_rawDescGZIP() []byte {
 }
 
 var file_control_v1_control_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_control_v1_control_proto_msgTypes = make([]protoimpl.MessageInfo, 160)
+var file_control_v1_control_proto_msgTypes = make([]protoimpl.MessageInfo, 161)
 var file_control_v1_control_proto_goTypes = []any{
 	(Kind)(0),                     // 0: gotong.control.v1.Kind
 	(InviteReach)(0),              // 1: gotong.control.v1.InviteReach
@@ -13682,133 +13764,134 @@ var file_control_v1_control_proto_goTypes = []any{
 	(*LsEntry)(nil),               // 41: gotong.control.v1.LsEntry
 	(*RestoreRequest)(nil),        // 42: gotong.control.v1.RestoreRequest
 	(*RestoreEvent)(nil),          // 43: gotong.control.v1.RestoreEvent
-	(*RestoreItem)(nil),           // 44: gotong.control.v1.RestoreItem
-	(*RestoreProgress)(nil),       // 45: gotong.control.v1.RestoreProgress
-	(*RestoreSummary)(nil),        // 46: gotong.control.v1.RestoreSummary
-	(*RunRequest)(nil),            // 47: gotong.control.v1.RunRequest
-	(*RunFileEnd)(nil),            // 48: gotong.control.v1.RunFileEnd
-	(*RunEnd)(nil),                // 49: gotong.control.v1.RunEnd
-	(*RunCancel)(nil),             // 50: gotong.control.v1.RunCancel
-	(*RunStart)(nil),              // 51: gotong.control.v1.RunStart
-	(*RunFile)(nil),               // 52: gotong.control.v1.RunFile
-	(*RunItems)(nil),              // 53: gotong.control.v1.RunItems
-	(*RunItem)(nil),               // 54: gotong.control.v1.RunItem
-	(*RunInput)(nil),              // 55: gotong.control.v1.RunInput
-	(*RunEntry)(nil),              // 56: gotong.control.v1.RunEntry
-	(*RunEntryInput)(nil),         // 57: gotong.control.v1.RunEntryInput
-	(*RunEvent)(nil),              // 58: gotong.control.v1.RunEvent
-	(*RunProgress)(nil),           // 59: gotong.control.v1.RunProgress
-	(*RunWaiting)(nil),            // 60: gotong.control.v1.RunWaiting
-	(*RunPlan)(nil),               // 61: gotong.control.v1.RunPlan
-	(*RunPeer)(nil),               // 62: gotong.control.v1.RunPeer
-	(*RunStopped)(nil),            // 63: gotong.control.v1.RunStopped
-	(*RunTask)(nil),               // 64: gotong.control.v1.RunTask
-	(*RunOutput)(nil),             // 65: gotong.control.v1.RunOutput
-	(*RunSummary)(nil),            // 66: gotong.control.v1.RunSummary
-	(*FindRequest)(nil),           // 67: gotong.control.v1.FindRequest
-	(*FindMatch)(nil),             // 68: gotong.control.v1.FindMatch
-	(*VersionsRequest)(nil),       // 69: gotong.control.v1.VersionsRequest
-	(*DiffRequest)(nil),           // 70: gotong.control.v1.DiffRequest
-	(*DiffEvent)(nil),             // 71: gotong.control.v1.DiffEvent
-	(*DiffChange)(nil),            // 72: gotong.control.v1.DiffChange
-	(*DiffSummary)(nil),           // 73: gotong.control.v1.DiffSummary
-	(*CatRequest)(nil),            // 74: gotong.control.v1.CatRequest
-	(*CatPiece)(nil),              // 75: gotong.control.v1.CatPiece
-	(*StatsRequest)(nil),          // 76: gotong.control.v1.StatsRequest
-	(*StatsResponse)(nil),         // 77: gotong.control.v1.StatsResponse
-	(*VaultStats)(nil),            // 78: gotong.control.v1.VaultStats
-	(*AloneBytes)(nil),            // 79: gotong.control.v1.AloneBytes
-	(*TreeStats)(nil),             // 80: gotong.control.v1.TreeStats
-	(*KeepPolicy)(nil),            // 81: gotong.control.v1.KeepPolicy
-	(*ForgetRequest)(nil),         // 82: gotong.control.v1.ForgetRequest
-	(*ForgetResponse)(nil),        // 83: gotong.control.v1.ForgetResponse
-	(*ForgetGroup)(nil),           // 84: gotong.control.v1.ForgetGroup
-	(*ForgetDecision)(nil),        // 85: gotong.control.v1.ForgetDecision
-	(*PruneRequest)(nil),          // 86: gotong.control.v1.PruneRequest
-	(*PruneEvent)(nil),            // 87: gotong.control.v1.PruneEvent
-	(*WorkProgress)(nil),          // 88: gotong.control.v1.WorkProgress
-	(*PruneSummary)(nil),          // 89: gotong.control.v1.PruneSummary
-	(*CheckRequest)(nil),          // 90: gotong.control.v1.CheckRequest
-	(*CheckEvent)(nil),            // 91: gotong.control.v1.CheckEvent
-	(*CheckSummary)(nil),          // 92: gotong.control.v1.CheckSummary
-	(*DropOwnerRequest)(nil),      // 93: gotong.control.v1.DropOwnerRequest
-	(*DropOwnerResponse)(nil),     // 94: gotong.control.v1.DropOwnerResponse
-	(*AllowOwnerRequest)(nil),     // 95: gotong.control.v1.AllowOwnerRequest
-	(*AllowOwnerResponse)(nil),    // 96: gotong.control.v1.AllowOwnerResponse
-	(*AuditRecord)(nil),           // 97: gotong.control.v1.AuditRecord
-	(*DrainRequest)(nil),          // 98: gotong.control.v1.DrainRequest
-	(*DrainProgress)(nil),         // 99: gotong.control.v1.DrainProgress
-	(*SelfRequest)(nil),           // 100: gotong.control.v1.SelfRequest
-	(*SelfResponse)(nil),          // 101: gotong.control.v1.SelfResponse
-	(*SheetMember)(nil),           // 102: gotong.control.v1.SheetMember
-	(*DrillRequest)(nil),          // 103: gotong.control.v1.DrillRequest
-	(*DrillResult)(nil),           // 104: gotong.control.v1.DrillResult
-	(*ViewRequest)(nil),           // 105: gotong.control.v1.ViewRequest
-	(*ViewOpened)(nil),            // 106: gotong.control.v1.ViewOpened
-	(*ViewSnapshotsRequest)(nil),  // 107: gotong.control.v1.ViewSnapshotsRequest
-	(*ViewSnapshotsResponse)(nil), // 108: gotong.control.v1.ViewSnapshotsResponse
-	(*ViewSnapshot)(nil),          // 109: gotong.control.v1.ViewSnapshot
-	(*ViewRef)(nil),               // 110: gotong.control.v1.ViewRef
-	(*ViewObject)(nil),            // 111: gotong.control.v1.ViewObject
-	(*ViewNodes)(nil),             // 112: gotong.control.v1.ViewNodes
-	(*ViewReadRequest)(nil),       // 113: gotong.control.v1.ViewReadRequest
-	(*ViewPiece)(nil),             // 114: gotong.control.v1.ViewPiece
-	(*TrashRequest)(nil),          // 115: gotong.control.v1.TrashRequest
-	(*EmptyTrashRequest)(nil),     // 116: gotong.control.v1.EmptyTrashRequest
-	(*TrashResponse)(nil),         // 117: gotong.control.v1.TrashResponse
-	(*TrashOf)(nil),               // 118: gotong.control.v1.TrashOf
-	(*PauseRequest)(nil),          // 119: gotong.control.v1.PauseRequest
-	(*PauseResponse)(nil),         // 120: gotong.control.v1.PauseResponse
-	(*ResumeRequest)(nil),         // 121: gotong.control.v1.ResumeRequest
-	(*ResumeResponse)(nil),        // 122: gotong.control.v1.ResumeResponse
-	(*Donating)(nil),              // 123: gotong.control.v1.Donating
-	(*DonateReason)(nil),          // 124: gotong.control.v1.DonateReason
-	(*DonatePause)(nil),           // 125: gotong.control.v1.DonatePause
-	(*DonateFacts)(nil),           // 126: gotong.control.v1.DonateFacts
-	(*OwnerWork)(nil),             // 127: gotong.control.v1.OwnerWork
-	(*SubmitRequest)(nil),         // 128: gotong.control.v1.SubmitRequest
-	(*SubmitPlan)(nil),            // 129: gotong.control.v1.SubmitPlan
-	(*SubmitContent)(nil),         // 130: gotong.control.v1.SubmitContent
-	(*SubmitEnd)(nil),             // 131: gotong.control.v1.SubmitEnd
-	(*SubmitResponse)(nil),        // 132: gotong.control.v1.SubmitResponse
-	(*JobsRequest)(nil),           // 133: gotong.control.v1.JobsRequest
-	(*JobsResponse)(nil),          // 134: gotong.control.v1.JobsResponse
-	(*JobRequest)(nil),            // 135: gotong.control.v1.JobRequest
-	(*JobInfo)(nil),               // 136: gotong.control.v1.JobInfo
-	(*JobStep)(nil),               // 137: gotong.control.v1.JobStep
-	(*JobPeer)(nil),               // 138: gotong.control.v1.JobPeer
-	(*JobResultsRequest)(nil),     // 139: gotong.control.v1.JobResultsRequest
-	(*JobEvent)(nil),              // 140: gotong.control.v1.JobEvent
-	(*JobTask)(nil),               // 141: gotong.control.v1.JobTask
-	(*WhyJobRequest)(nil),         // 142: gotong.control.v1.WhyJobRequest
-	(*WhyJobResponse)(nil),        // 143: gotong.control.v1.WhyJobResponse
-	(*JobCandidate)(nil),          // 144: gotong.control.v1.JobCandidate
-	(*ConfigReloadRequest)(nil),   // 145: gotong.control.v1.ConfigReloadRequest
-	(*ConfigReloadResponse)(nil),  // 146: gotong.control.v1.ConfigReloadResponse
-	(*ConfigValuesRequest)(nil),   // 147: gotong.control.v1.ConfigValuesRequest
-	(*ConfigValuesResponse)(nil),  // 148: gotong.control.v1.ConfigValuesResponse
-	(*ConfigValue)(nil),           // 149: gotong.control.v1.ConfigValue
-	(*OutsideRequest)(nil),        // 150: gotong.control.v1.OutsideRequest
-	(*OutsideResponse)(nil),       // 151: gotong.control.v1.OutsideResponse
-	(*OutsideView)(nil),           // 152: gotong.control.v1.OutsideView
-	(*NotifyTestRequest)(nil),     // 153: gotong.control.v1.NotifyTestRequest
-	(*NotifyTestResponse)(nil),    // 154: gotong.control.v1.NotifyTestResponse
-	(*NotifyTested)(nil),          // 155: gotong.control.v1.NotifyTested
-	(*NotifyFriendsRequest)(nil),  // 156: gotong.control.v1.NotifyFriendsRequest
-	(*NotifyFriendsResponse)(nil), // 157: gotong.control.v1.NotifyFriendsResponse
-	(*NotifyFriend)(nil),          // 158: gotong.control.v1.NotifyFriend
-	(*OpenPageRequest)(nil),       // 159: gotong.control.v1.OpenPageRequest
-	(*OpenPageResponse)(nil),      // 160: gotong.control.v1.OpenPageResponse
-	nil,                           // 161: gotong.control.v1.RestoreSummary.ActionsEntry
+	(*RenamedItem)(nil),           // 44: gotong.control.v1.RenamedItem
+	(*RestoreItem)(nil),           // 45: gotong.control.v1.RestoreItem
+	(*RestoreProgress)(nil),       // 46: gotong.control.v1.RestoreProgress
+	(*RestoreSummary)(nil),        // 47: gotong.control.v1.RestoreSummary
+	(*RunRequest)(nil),            // 48: gotong.control.v1.RunRequest
+	(*RunFileEnd)(nil),            // 49: gotong.control.v1.RunFileEnd
+	(*RunEnd)(nil),                // 50: gotong.control.v1.RunEnd
+	(*RunCancel)(nil),             // 51: gotong.control.v1.RunCancel
+	(*RunStart)(nil),              // 52: gotong.control.v1.RunStart
+	(*RunFile)(nil),               // 53: gotong.control.v1.RunFile
+	(*RunItems)(nil),              // 54: gotong.control.v1.RunItems
+	(*RunItem)(nil),               // 55: gotong.control.v1.RunItem
+	(*RunInput)(nil),              // 56: gotong.control.v1.RunInput
+	(*RunEntry)(nil),              // 57: gotong.control.v1.RunEntry
+	(*RunEntryInput)(nil),         // 58: gotong.control.v1.RunEntryInput
+	(*RunEvent)(nil),              // 59: gotong.control.v1.RunEvent
+	(*RunProgress)(nil),           // 60: gotong.control.v1.RunProgress
+	(*RunWaiting)(nil),            // 61: gotong.control.v1.RunWaiting
+	(*RunPlan)(nil),               // 62: gotong.control.v1.RunPlan
+	(*RunPeer)(nil),               // 63: gotong.control.v1.RunPeer
+	(*RunStopped)(nil),            // 64: gotong.control.v1.RunStopped
+	(*RunTask)(nil),               // 65: gotong.control.v1.RunTask
+	(*RunOutput)(nil),             // 66: gotong.control.v1.RunOutput
+	(*RunSummary)(nil),            // 67: gotong.control.v1.RunSummary
+	(*FindRequest)(nil),           // 68: gotong.control.v1.FindRequest
+	(*FindMatch)(nil),             // 69: gotong.control.v1.FindMatch
+	(*VersionsRequest)(nil),       // 70: gotong.control.v1.VersionsRequest
+	(*DiffRequest)(nil),           // 71: gotong.control.v1.DiffRequest
+	(*DiffEvent)(nil),             // 72: gotong.control.v1.DiffEvent
+	(*DiffChange)(nil),            // 73: gotong.control.v1.DiffChange
+	(*DiffSummary)(nil),           // 74: gotong.control.v1.DiffSummary
+	(*CatRequest)(nil),            // 75: gotong.control.v1.CatRequest
+	(*CatPiece)(nil),              // 76: gotong.control.v1.CatPiece
+	(*StatsRequest)(nil),          // 77: gotong.control.v1.StatsRequest
+	(*StatsResponse)(nil),         // 78: gotong.control.v1.StatsResponse
+	(*VaultStats)(nil),            // 79: gotong.control.v1.VaultStats
+	(*AloneBytes)(nil),            // 80: gotong.control.v1.AloneBytes
+	(*TreeStats)(nil),             // 81: gotong.control.v1.TreeStats
+	(*KeepPolicy)(nil),            // 82: gotong.control.v1.KeepPolicy
+	(*ForgetRequest)(nil),         // 83: gotong.control.v1.ForgetRequest
+	(*ForgetResponse)(nil),        // 84: gotong.control.v1.ForgetResponse
+	(*ForgetGroup)(nil),           // 85: gotong.control.v1.ForgetGroup
+	(*ForgetDecision)(nil),        // 86: gotong.control.v1.ForgetDecision
+	(*PruneRequest)(nil),          // 87: gotong.control.v1.PruneRequest
+	(*PruneEvent)(nil),            // 88: gotong.control.v1.PruneEvent
+	(*WorkProgress)(nil),          // 89: gotong.control.v1.WorkProgress
+	(*PruneSummary)(nil),          // 90: gotong.control.v1.PruneSummary
+	(*CheckRequest)(nil),          // 91: gotong.control.v1.CheckRequest
+	(*CheckEvent)(nil),            // 92: gotong.control.v1.CheckEvent
+	(*CheckSummary)(nil),          // 93: gotong.control.v1.CheckSummary
+	(*DropOwnerRequest)(nil),      // 94: gotong.control.v1.DropOwnerRequest
+	(*DropOwnerResponse)(nil),     // 95: gotong.control.v1.DropOwnerResponse
+	(*AllowOwnerRequest)(nil),     // 96: gotong.control.v1.AllowOwnerRequest
+	(*AllowOwnerResponse)(nil),    // 97: gotong.control.v1.AllowOwnerResponse
+	(*AuditRecord)(nil),           // 98: gotong.control.v1.AuditRecord
+	(*DrainRequest)(nil),          // 99: gotong.control.v1.DrainRequest
+	(*DrainProgress)(nil),         // 100: gotong.control.v1.DrainProgress
+	(*SelfRequest)(nil),           // 101: gotong.control.v1.SelfRequest
+	(*SelfResponse)(nil),          // 102: gotong.control.v1.SelfResponse
+	(*SheetMember)(nil),           // 103: gotong.control.v1.SheetMember
+	(*DrillRequest)(nil),          // 104: gotong.control.v1.DrillRequest
+	(*DrillResult)(nil),           // 105: gotong.control.v1.DrillResult
+	(*ViewRequest)(nil),           // 106: gotong.control.v1.ViewRequest
+	(*ViewOpened)(nil),            // 107: gotong.control.v1.ViewOpened
+	(*ViewSnapshotsRequest)(nil),  // 108: gotong.control.v1.ViewSnapshotsRequest
+	(*ViewSnapshotsResponse)(nil), // 109: gotong.control.v1.ViewSnapshotsResponse
+	(*ViewSnapshot)(nil),          // 110: gotong.control.v1.ViewSnapshot
+	(*ViewRef)(nil),               // 111: gotong.control.v1.ViewRef
+	(*ViewObject)(nil),            // 112: gotong.control.v1.ViewObject
+	(*ViewNodes)(nil),             // 113: gotong.control.v1.ViewNodes
+	(*ViewReadRequest)(nil),       // 114: gotong.control.v1.ViewReadRequest
+	(*ViewPiece)(nil),             // 115: gotong.control.v1.ViewPiece
+	(*TrashRequest)(nil),          // 116: gotong.control.v1.TrashRequest
+	(*EmptyTrashRequest)(nil),     // 117: gotong.control.v1.EmptyTrashRequest
+	(*TrashResponse)(nil),         // 118: gotong.control.v1.TrashResponse
+	(*TrashOf)(nil),               // 119: gotong.control.v1.TrashOf
+	(*PauseRequest)(nil),          // 120: gotong.control.v1.PauseRequest
+	(*PauseResponse)(nil),         // 121: gotong.control.v1.PauseResponse
+	(*ResumeRequest)(nil),         // 122: gotong.control.v1.ResumeRequest
+	(*ResumeResponse)(nil),        // 123: gotong.control.v1.ResumeResponse
+	(*Donating)(nil),              // 124: gotong.control.v1.Donating
+	(*DonateReason)(nil),          // 125: gotong.control.v1.DonateReason
+	(*DonatePause)(nil),           // 126: gotong.control.v1.DonatePause
+	(*DonateFacts)(nil),           // 127: gotong.control.v1.DonateFacts
+	(*OwnerWork)(nil),             // 128: gotong.control.v1.OwnerWork
+	(*SubmitRequest)(nil),         // 129: gotong.control.v1.SubmitRequest
+	(*SubmitPlan)(nil),            // 130: gotong.control.v1.SubmitPlan
+	(*SubmitContent)(nil),         // 131: gotong.control.v1.SubmitContent
+	(*SubmitEnd)(nil),             // 132: gotong.control.v1.SubmitEnd
+	(*SubmitResponse)(nil),        // 133: gotong.control.v1.SubmitResponse
+	(*JobsRequest)(nil),           // 134: gotong.control.v1.JobsRequest
+	(*JobsResponse)(nil),          // 135: gotong.control.v1.JobsResponse
+	(*JobRequest)(nil),            // 136: gotong.control.v1.JobRequest
+	(*JobInfo)(nil),               // 137: gotong.control.v1.JobInfo
+	(*JobStep)(nil),               // 138: gotong.control.v1.JobStep
+	(*JobPeer)(nil),               // 139: gotong.control.v1.JobPeer
+	(*JobResultsRequest)(nil),     // 140: gotong.control.v1.JobResultsRequest
+	(*JobEvent)(nil),              // 141: gotong.control.v1.JobEvent
+	(*JobTask)(nil),               // 142: gotong.control.v1.JobTask
+	(*WhyJobRequest)(nil),         // 143: gotong.control.v1.WhyJobRequest
+	(*WhyJobResponse)(nil),        // 144: gotong.control.v1.WhyJobResponse
+	(*JobCandidate)(nil),          // 145: gotong.control.v1.JobCandidate
+	(*ConfigReloadRequest)(nil),   // 146: gotong.control.v1.ConfigReloadRequest
+	(*ConfigReloadResponse)(nil),  // 147: gotong.control.v1.ConfigReloadResponse
+	(*ConfigValuesRequest)(nil),   // 148: gotong.control.v1.ConfigValuesRequest
+	(*ConfigValuesResponse)(nil),  // 149: gotong.control.v1.ConfigValuesResponse
+	(*ConfigValue)(nil),           // 150: gotong.control.v1.ConfigValue
+	(*OutsideRequest)(nil),        // 151: gotong.control.v1.OutsideRequest
+	(*OutsideResponse)(nil),       // 152: gotong.control.v1.OutsideResponse
+	(*OutsideView)(nil),           // 153: gotong.control.v1.OutsideView
+	(*NotifyTestRequest)(nil),     // 154: gotong.control.v1.NotifyTestRequest
+	(*NotifyTestResponse)(nil),    // 155: gotong.control.v1.NotifyTestResponse
+	(*NotifyTested)(nil),          // 156: gotong.control.v1.NotifyTested
+	(*NotifyFriendsRequest)(nil),  // 157: gotong.control.v1.NotifyFriendsRequest
+	(*NotifyFriendsResponse)(nil), // 158: gotong.control.v1.NotifyFriendsResponse
+	(*NotifyFriend)(nil),          // 159: gotong.control.v1.NotifyFriend
+	(*OpenPageRequest)(nil),       // 160: gotong.control.v1.OpenPageRequest
+	(*OpenPageResponse)(nil),      // 161: gotong.control.v1.OpenPageResponse
+	nil,                           // 162: gotong.control.v1.RestoreSummary.ActionsEntry
 }
 var file_control_v1_control_proto_depIdxs = []int32{
 	0,   // 0: gotong.control.v1.ErrorDetail.kind:type_name -> gotong.control.v1.Kind
 	10,  // 1: gotong.control.v1.StatusResponse.backups:type_name -> gotong.control.v1.BackupState
 	11,  // 2: gotong.control.v1.StatusResponse.giving:type_name -> gotong.control.v1.Giving
 	13,  // 3: gotong.control.v1.StatusResponse.problems:type_name -> gotong.control.v1.Problem
-	104, // 4: gotong.control.v1.StatusResponse.last_drill:type_name -> gotong.control.v1.DrillResult
-	123, // 5: gotong.control.v1.StatusResponse.donating:type_name -> gotong.control.v1.Donating
-	127, // 6: gotong.control.v1.StatusResponse.work:type_name -> gotong.control.v1.OwnerWork
+	105, // 4: gotong.control.v1.StatusResponse.last_drill:type_name -> gotong.control.v1.DrillResult
+	124, // 5: gotong.control.v1.StatusResponse.donating:type_name -> gotong.control.v1.Donating
+	128, // 6: gotong.control.v1.StatusResponse.work:type_name -> gotong.control.v1.OwnerWork
 	7,   // 7: gotong.control.v1.StatusResponse.relaying:type_name -> gotong.control.v1.Relaying
 	9,   // 8: gotong.control.v1.StatusResponse.router:type_name -> gotong.control.v1.Router
 	6,   // 9: gotong.control.v1.StatusResponse.activity:type_name -> gotong.control.v1.ActivityDay
@@ -13816,7 +13899,7 @@ var file_control_v1_control_proto_depIdxs = []int32{
 	8,   // 11: gotong.control.v1.Relaying.pairs:type_name -> gotong.control.v1.RelayedPair
 	12,  // 12: gotong.control.v1.Giving.held_for:type_name -> gotong.control.v1.HeldFor
 	16,  // 13: gotong.control.v1.PeersResponse.peers:type_name -> gotong.control.v1.PeerInfo
-	97,  // 14: gotong.control.v1.PeerInfo.audit:type_name -> gotong.control.v1.AuditRecord
+	98,  // 14: gotong.control.v1.PeerInfo.audit:type_name -> gotong.control.v1.AuditRecord
 	1,   // 15: gotong.control.v1.InviteResponse.reach:type_name -> gotong.control.v1.InviteReach
 	16,  // 16: gotong.control.v1.MeetEvent.joined:type_name -> gotong.control.v1.PeerInfo
 	16,  // 17: gotong.control.v1.RemoveResponse.removed:type_name -> gotong.control.v1.PeerInfo
@@ -13831,179 +13914,180 @@ var file_control_v1_control_proto_depIdxs = []int32{
 	35,  // 26: gotong.control.v1.BackupEvent.warned:type_name -> gotong.control.v1.SkippedItem
 	34,  // 27: gotong.control.v1.BackupProgress.holders:type_name -> gotong.control.v1.HolderRate
 	39,  // 28: gotong.control.v1.SnapshotsResponse.snapshots:type_name -> gotong.control.v1.Snapshot
-	45,  // 29: gotong.control.v1.RestoreEvent.progress:type_name -> gotong.control.v1.RestoreProgress
+	46,  // 29: gotong.control.v1.RestoreEvent.progress:type_name -> gotong.control.v1.RestoreProgress
 	35,  // 30: gotong.control.v1.RestoreEvent.skipped:type_name -> gotong.control.v1.SkippedItem
-	46,  // 31: gotong.control.v1.RestoreEvent.summary:type_name -> gotong.control.v1.RestoreSummary
-	44,  // 32: gotong.control.v1.RestoreEvent.item:type_name -> gotong.control.v1.RestoreItem
-	34,  // 33: gotong.control.v1.RestoreProgress.holders:type_name -> gotong.control.v1.HolderRate
-	161, // 34: gotong.control.v1.RestoreSummary.actions:type_name -> gotong.control.v1.RestoreSummary.ActionsEntry
-	51,  // 35: gotong.control.v1.RunRequest.start:type_name -> gotong.control.v1.RunStart
-	48,  // 36: gotong.control.v1.RunRequest.file_end:type_name -> gotong.control.v1.RunFileEnd
-	49,  // 37: gotong.control.v1.RunRequest.end:type_name -> gotong.control.v1.RunEnd
-	53,  // 38: gotong.control.v1.RunRequest.items:type_name -> gotong.control.v1.RunItems
-	50,  // 39: gotong.control.v1.RunRequest.cancel:type_name -> gotong.control.v1.RunCancel
-	52,  // 40: gotong.control.v1.RunStart.files:type_name -> gotong.control.v1.RunFile
-	54,  // 41: gotong.control.v1.RunItems.items:type_name -> gotong.control.v1.RunItem
-	55,  // 42: gotong.control.v1.RunItem.inputs:type_name -> gotong.control.v1.RunInput
-	55,  // 43: gotong.control.v1.RunItem.stdin:type_name -> gotong.control.v1.RunInput
-	57,  // 44: gotong.control.v1.RunEntry.inputs:type_name -> gotong.control.v1.RunEntryInput
-	57,  // 45: gotong.control.v1.RunEntry.stdin:type_name -> gotong.control.v1.RunEntryInput
-	64,  // 46: gotong.control.v1.RunEvent.task:type_name -> gotong.control.v1.RunTask
-	65,  // 47: gotong.control.v1.RunEvent.output:type_name -> gotong.control.v1.RunOutput
-	66,  // 48: gotong.control.v1.RunEvent.summary:type_name -> gotong.control.v1.RunSummary
-	59,  // 49: gotong.control.v1.RunEvent.progress:type_name -> gotong.control.v1.RunProgress
-	61,  // 50: gotong.control.v1.RunEvent.plan:type_name -> gotong.control.v1.RunPlan
-	63,  // 51: gotong.control.v1.RunEvent.stopped:type_name -> gotong.control.v1.RunStopped
-	60,  // 52: gotong.control.v1.RunEvent.waiting:type_name -> gotong.control.v1.RunWaiting
-	65,  // 53: gotong.control.v1.RunEvent.stdout:type_name -> gotong.control.v1.RunOutput
-	62,  // 54: gotong.control.v1.RunPlan.peers:type_name -> gotong.control.v1.RunPeer
-	64,  // 55: gotong.control.v1.RunStopped.running:type_name -> gotong.control.v1.RunTask
-	41,  // 56: gotong.control.v1.FindMatch.entry:type_name -> gotong.control.v1.LsEntry
-	72,  // 57: gotong.control.v1.DiffEvent.change:type_name -> gotong.control.v1.DiffChange
-	73,  // 58: gotong.control.v1.DiffEvent.summary:type_name -> gotong.control.v1.DiffSummary
-	41,  // 59: gotong.control.v1.DiffChange.from:type_name -> gotong.control.v1.LsEntry
-	41,  // 60: gotong.control.v1.DiffChange.to:type_name -> gotong.control.v1.LsEntry
-	78,  // 61: gotong.control.v1.StatsResponse.vault:type_name -> gotong.control.v1.VaultStats
-	80,  // 62: gotong.control.v1.StatsResponse.tree:type_name -> gotong.control.v1.TreeStats
-	79,  // 63: gotong.control.v1.VaultStats.each:type_name -> gotong.control.v1.AloneBytes
-	41,  // 64: gotong.control.v1.TreeStats.largest:type_name -> gotong.control.v1.LsEntry
-	81,  // 65: gotong.control.v1.ForgetRequest.keep:type_name -> gotong.control.v1.KeepPolicy
-	84,  // 66: gotong.control.v1.ForgetResponse.groups:type_name -> gotong.control.v1.ForgetGroup
-	85,  // 67: gotong.control.v1.ForgetGroup.decisions:type_name -> gotong.control.v1.ForgetDecision
-	39,  // 68: gotong.control.v1.ForgetDecision.snapshot:type_name -> gotong.control.v1.Snapshot
-	88,  // 69: gotong.control.v1.PruneEvent.progress:type_name -> gotong.control.v1.WorkProgress
-	89,  // 70: gotong.control.v1.PruneEvent.summary:type_name -> gotong.control.v1.PruneSummary
-	88,  // 71: gotong.control.v1.CheckEvent.progress:type_name -> gotong.control.v1.WorkProgress
-	92,  // 72: gotong.control.v1.CheckEvent.summary:type_name -> gotong.control.v1.CheckSummary
-	12,  // 73: gotong.control.v1.DropOwnerResponse.dropped:type_name -> gotong.control.v1.HeldFor
-	12,  // 74: gotong.control.v1.AllowOwnerResponse.held:type_name -> gotong.control.v1.HeldFor
-	102, // 75: gotong.control.v1.SelfResponse.members:type_name -> gotong.control.v1.SheetMember
-	109, // 76: gotong.control.v1.ViewSnapshotsResponse.snapshots:type_name -> gotong.control.v1.ViewSnapshot
-	110, // 77: gotong.control.v1.ViewSnapshot.root:type_name -> gotong.control.v1.ViewRef
-	110, // 78: gotong.control.v1.ViewObject.object:type_name -> gotong.control.v1.ViewRef
-	110, // 79: gotong.control.v1.ViewReadRequest.object:type_name -> gotong.control.v1.ViewRef
-	118, // 80: gotong.control.v1.TrashResponse.owners:type_name -> gotong.control.v1.TrashOf
-	123, // 81: gotong.control.v1.PauseResponse.donating:type_name -> gotong.control.v1.Donating
-	123, // 82: gotong.control.v1.ResumeResponse.donating:type_name -> gotong.control.v1.Donating
-	124, // 83: gotong.control.v1.Donating.reasons:type_name -> gotong.control.v1.DonateReason
-	126, // 84: gotong.control.v1.Donating.facts:type_name -> gotong.control.v1.DonateFacts
-	125, // 85: gotong.control.v1.Donating.pause:type_name -> gotong.control.v1.DonatePause
-	129, // 86: gotong.control.v1.SubmitRequest.plan:type_name -> gotong.control.v1.SubmitPlan
-	130, // 87: gotong.control.v1.SubmitRequest.content:type_name -> gotong.control.v1.SubmitContent
-	131, // 88: gotong.control.v1.SubmitRequest.end:type_name -> gotong.control.v1.SubmitEnd
-	136, // 89: gotong.control.v1.JobsResponse.jobs:type_name -> gotong.control.v1.JobInfo
-	137, // 90: gotong.control.v1.JobInfo.steps:type_name -> gotong.control.v1.JobStep
-	138, // 91: gotong.control.v1.JobInfo.keepers:type_name -> gotong.control.v1.JobPeer
-	138, // 92: gotong.control.v1.JobInfo.driver:type_name -> gotong.control.v1.JobPeer
-	138, // 93: gotong.control.v1.JobInfo.peers:type_name -> gotong.control.v1.JobPeer
-	141, // 94: gotong.control.v1.JobEvent.task:type_name -> gotong.control.v1.JobTask
-	65,  // 95: gotong.control.v1.JobEvent.output:type_name -> gotong.control.v1.RunOutput
-	136, // 96: gotong.control.v1.JobEvent.end:type_name -> gotong.control.v1.JobInfo
-	65,  // 97: gotong.control.v1.JobEvent.stdout:type_name -> gotong.control.v1.RunOutput
-	144, // 98: gotong.control.v1.WhyJobResponse.peers:type_name -> gotong.control.v1.JobCandidate
-	149, // 99: gotong.control.v1.ConfigValuesResponse.values:type_name -> gotong.control.v1.ConfigValue
-	152, // 100: gotong.control.v1.OutsideResponse.views:type_name -> gotong.control.v1.OutsideView
-	155, // 101: gotong.control.v1.NotifyTestResponse.channels:type_name -> gotong.control.v1.NotifyTested
-	158, // 102: gotong.control.v1.NotifyFriendsResponse.friends:type_name -> gotong.control.v1.NotifyFriend
-	3,   // 103: gotong.control.v1.Control.Status:input_type -> gotong.control.v1.StatusRequest
-	14,  // 104: gotong.control.v1.Control.Peers:input_type -> gotong.control.v1.PeersRequest
-	17,  // 105: gotong.control.v1.Control.Invite:input_type -> gotong.control.v1.InviteRequest
-	19,  // 106: gotong.control.v1.Control.Meet:input_type -> gotong.control.v1.MeetRequest
-	21,  // 107: gotong.control.v1.Control.Remove:input_type -> gotong.control.v1.RemoveRequest
-	24,  // 108: gotong.control.v1.Control.Leave:input_type -> gotong.control.v1.LeaveRequest
-	26,  // 109: gotong.control.v1.Control.Stop:input_type -> gotong.control.v1.StopRequest
-	98,  // 110: gotong.control.v1.Control.Drain:input_type -> gotong.control.v1.DrainRequest
-	28,  // 111: gotong.control.v1.Control.Backup:input_type -> gotong.control.v1.BackupInput
-	37,  // 112: gotong.control.v1.Control.Snapshots:input_type -> gotong.control.v1.SnapshotsRequest
-	40,  // 113: gotong.control.v1.Control.Ls:input_type -> gotong.control.v1.LsRequest
-	42,  // 114: gotong.control.v1.Control.Restore:input_type -> gotong.control.v1.RestoreRequest
-	47,  // 115: gotong.control.v1.Control.Run:input_type -> gotong.control.v1.RunRequest
-	67,  // 116: gotong.control.v1.Control.Find:input_type -> gotong.control.v1.FindRequest
-	69,  // 117: gotong.control.v1.Control.Versions:input_type -> gotong.control.v1.VersionsRequest
-	70,  // 118: gotong.control.v1.Control.Diff:input_type -> gotong.control.v1.DiffRequest
-	74,  // 119: gotong.control.v1.Control.Cat:input_type -> gotong.control.v1.CatRequest
-	76,  // 120: gotong.control.v1.Control.Stats:input_type -> gotong.control.v1.StatsRequest
-	82,  // 121: gotong.control.v1.Control.Forget:input_type -> gotong.control.v1.ForgetRequest
-	86,  // 122: gotong.control.v1.Control.Prune:input_type -> gotong.control.v1.PruneRequest
-	90,  // 123: gotong.control.v1.Control.Check:input_type -> gotong.control.v1.CheckRequest
-	93,  // 124: gotong.control.v1.Control.DropOwner:input_type -> gotong.control.v1.DropOwnerRequest
-	95,  // 125: gotong.control.v1.Control.AllowOwner:input_type -> gotong.control.v1.AllowOwnerRequest
-	115, // 126: gotong.control.v1.Control.Trash:input_type -> gotong.control.v1.TrashRequest
-	116, // 127: gotong.control.v1.Control.EmptyTrash:input_type -> gotong.control.v1.EmptyTrashRequest
-	100, // 128: gotong.control.v1.Control.Self:input_type -> gotong.control.v1.SelfRequest
-	103, // 129: gotong.control.v1.Control.Drill:input_type -> gotong.control.v1.DrillRequest
-	105, // 130: gotong.control.v1.Control.View:input_type -> gotong.control.v1.ViewRequest
-	107, // 131: gotong.control.v1.Control.ViewSnapshots:input_type -> gotong.control.v1.ViewSnapshotsRequest
-	111, // 132: gotong.control.v1.Control.ViewEntries:input_type -> gotong.control.v1.ViewObject
-	113, // 133: gotong.control.v1.Control.ViewRead:input_type -> gotong.control.v1.ViewReadRequest
-	119, // 134: gotong.control.v1.Control.Pause:input_type -> gotong.control.v1.PauseRequest
-	121, // 135: gotong.control.v1.Control.Resume:input_type -> gotong.control.v1.ResumeRequest
-	128, // 136: gotong.control.v1.Control.Submit:input_type -> gotong.control.v1.SubmitRequest
-	133, // 137: gotong.control.v1.Control.Jobs:input_type -> gotong.control.v1.JobsRequest
-	135, // 138: gotong.control.v1.Control.Job:input_type -> gotong.control.v1.JobRequest
-	135, // 139: gotong.control.v1.Control.WatchJob:input_type -> gotong.control.v1.JobRequest
-	139, // 140: gotong.control.v1.Control.JobResults:input_type -> gotong.control.v1.JobResultsRequest
-	135, // 141: gotong.control.v1.Control.CancelJob:input_type -> gotong.control.v1.JobRequest
-	135, // 142: gotong.control.v1.Control.RetryJob:input_type -> gotong.control.v1.JobRequest
-	142, // 143: gotong.control.v1.Control.WhyJob:input_type -> gotong.control.v1.WhyJobRequest
-	145, // 144: gotong.control.v1.Control.ConfigReload:input_type -> gotong.control.v1.ConfigReloadRequest
-	147, // 145: gotong.control.v1.Control.ConfigValues:input_type -> gotong.control.v1.ConfigValuesRequest
-	153, // 146: gotong.control.v1.Control.NotifyTest:input_type -> gotong.control.v1.NotifyTestRequest
-	156, // 147: gotong.control.v1.Control.NotifyFriends:input_type -> gotong.control.v1.NotifyFriendsRequest
-	150, // 148: gotong.control.v1.Control.Outside:input_type -> gotong.control.v1.OutsideRequest
-	159, // 149: gotong.control.v1.Control.OpenPage:input_type -> gotong.control.v1.OpenPageRequest
-	4,   // 150: gotong.control.v1.Control.Status:output_type -> gotong.control.v1.StatusResponse
-	15,  // 151: gotong.control.v1.Control.Peers:output_type -> gotong.control.v1.PeersResponse
-	18,  // 152: gotong.control.v1.Control.Invite:output_type -> gotong.control.v1.InviteResponse
-	20,  // 153: gotong.control.v1.Control.Meet:output_type -> gotong.control.v1.MeetEvent
-	22,  // 154: gotong.control.v1.Control.Remove:output_type -> gotong.control.v1.RemoveResponse
-	25,  // 155: gotong.control.v1.Control.Leave:output_type -> gotong.control.v1.LeaveResponse
-	27,  // 156: gotong.control.v1.Control.Stop:output_type -> gotong.control.v1.StopResponse
-	99,  // 157: gotong.control.v1.Control.Drain:output_type -> gotong.control.v1.DrainProgress
-	32,  // 158: gotong.control.v1.Control.Backup:output_type -> gotong.control.v1.BackupEvent
-	38,  // 159: gotong.control.v1.Control.Snapshots:output_type -> gotong.control.v1.SnapshotsResponse
-	41,  // 160: gotong.control.v1.Control.Ls:output_type -> gotong.control.v1.LsEntry
-	43,  // 161: gotong.control.v1.Control.Restore:output_type -> gotong.control.v1.RestoreEvent
-	58,  // 162: gotong.control.v1.Control.Run:output_type -> gotong.control.v1.RunEvent
-	68,  // 163: gotong.control.v1.Control.Find:output_type -> gotong.control.v1.FindMatch
-	68,  // 164: gotong.control.v1.Control.Versions:output_type -> gotong.control.v1.FindMatch
-	71,  // 165: gotong.control.v1.Control.Diff:output_type -> gotong.control.v1.DiffEvent
-	75,  // 166: gotong.control.v1.Control.Cat:output_type -> gotong.control.v1.CatPiece
-	77,  // 167: gotong.control.v1.Control.Stats:output_type -> gotong.control.v1.StatsResponse
-	83,  // 168: gotong.control.v1.Control.Forget:output_type -> gotong.control.v1.ForgetResponse
-	87,  // 169: gotong.control.v1.Control.Prune:output_type -> gotong.control.v1.PruneEvent
-	91,  // 170: gotong.control.v1.Control.Check:output_type -> gotong.control.v1.CheckEvent
-	94,  // 171: gotong.control.v1.Control.DropOwner:output_type -> gotong.control.v1.DropOwnerResponse
-	96,  // 172: gotong.control.v1.Control.AllowOwner:output_type -> gotong.control.v1.AllowOwnerResponse
-	117, // 173: gotong.control.v1.Control.Trash:output_type -> gotong.control.v1.TrashResponse
-	117, // 174: gotong.control.v1.Control.EmptyTrash:output_type -> gotong.control.v1.TrashResponse
-	101, // 175: gotong.control.v1.Control.Self:output_type -> gotong.control.v1.SelfResponse
-	104, // 176: gotong.control.v1.Control.Drill:output_type -> gotong.control.v1.DrillResult
-	106, // 177: gotong.control.v1.Control.View:output_type -> gotong.control.v1.ViewOpened
-	108, // 178: gotong.control.v1.Control.ViewSnapshots:output_type -> gotong.control.v1.ViewSnapshotsResponse
-	112, // 179: gotong.control.v1.Control.ViewEntries:output_type -> gotong.control.v1.ViewNodes
-	114, // 180: gotong.control.v1.Control.ViewRead:output_type -> gotong.control.v1.ViewPiece
-	120, // 181: gotong.control.v1.Control.Pause:output_type -> gotong.control.v1.PauseResponse
-	122, // 182: gotong.control.v1.Control.Resume:output_type -> gotong.control.v1.ResumeResponse
-	132, // 183: gotong.control.v1.Control.Submit:output_type -> gotong.control.v1.SubmitResponse
-	134, // 184: gotong.control.v1.Control.Jobs:output_type -> gotong.control.v1.JobsResponse
-	136, // 185: gotong.control.v1.Control.Job:output_type -> gotong.control.v1.JobInfo
-	136, // 186: gotong.control.v1.Control.WatchJob:output_type -> gotong.control.v1.JobInfo
-	140, // 187: gotong.control.v1.Control.JobResults:output_type -> gotong.control.v1.JobEvent
-	136, // 188: gotong.control.v1.Control.CancelJob:output_type -> gotong.control.v1.JobInfo
-	136, // 189: gotong.control.v1.Control.RetryJob:output_type -> gotong.control.v1.JobInfo
-	143, // 190: gotong.control.v1.Control.WhyJob:output_type -> gotong.control.v1.WhyJobResponse
-	146, // 191: gotong.control.v1.Control.ConfigReload:output_type -> gotong.control.v1.ConfigReloadResponse
-	148, // 192: gotong.control.v1.Control.ConfigValues:output_type -> gotong.control.v1.ConfigValuesResponse
-	154, // 193: gotong.control.v1.Control.NotifyTest:output_type -> gotong.control.v1.NotifyTestResponse
-	157, // 194: gotong.control.v1.Control.NotifyFriends:output_type -> gotong.control.v1.NotifyFriendsResponse
-	151, // 195: gotong.control.v1.Control.Outside:output_type -> gotong.control.v1.OutsideResponse
-	160, // 196: gotong.control.v1.Control.OpenPage:output_type -> gotong.control.v1.OpenPageResponse
-	150, // [150:197] is the sub-list for method output_type
-	103, // [103:150] is the sub-list for method input_type
-	103, // [103:103] is the sub-list for extension type_name
-	103, // [103:103] is the sub-list for extension extendee
-	0,   // [0:103] is the sub-list for field type_name
+	47,  // 31: gotong.control.v1.RestoreEvent.summary:type_name -> gotong.control.v1.RestoreSummary
+	45,  // 32: gotong.control.v1.RestoreEvent.item:type_name -> gotong.control.v1.RestoreItem
+	44,  // 33: gotong.control.v1.RestoreEvent.renamed:type_name -> gotong.control.v1.RenamedItem
+	34,  // 34: gotong.control.v1.RestoreProgress.holders:type_name -> gotong.control.v1.HolderRate
+	162, // 35: gotong.control.v1.RestoreSummary.actions:type_name -> gotong.control.v1.RestoreSummary.ActionsEntry
+	52,  // 36: gotong.control.v1.RunRequest.start:type_name -> gotong.control.v1.RunStart
+	49,  // 37: gotong.control.v1.RunRequest.file_end:type_name -> gotong.control.v1.RunFileEnd
+	50,  // 38: gotong.control.v1.RunRequest.end:type_name -> gotong.control.v1.RunEnd
+	54,  // 39: gotong.control.v1.RunRequest.items:type_name -> gotong.control.v1.RunItems
+	51,  // 40: gotong.control.v1.RunRequest.cancel:type_name -> gotong.control.v1.RunCancel
+	53,  // 41: gotong.control.v1.RunStart.files:type_name -> gotong.control.v1.RunFile
+	55,  // 42: gotong.control.v1.RunItems.items:type_name -> gotong.control.v1.RunItem
+	56,  // 43: gotong.control.v1.RunItem.inputs:type_name -> gotong.control.v1.RunInput
+	56,  // 44: gotong.control.v1.RunItem.stdin:type_name -> gotong.control.v1.RunInput
+	58,  // 45: gotong.control.v1.RunEntry.inputs:type_name -> gotong.control.v1.RunEntryInput
+	58,  // 46: gotong.control.v1.RunEntry.stdin:type_name -> gotong.control.v1.RunEntryInput
+	65,  // 47: gotong.control.v1.RunEvent.task:type_name -> gotong.control.v1.RunTask
+	66,  // 48: gotong.control.v1.RunEvent.output:type_name -> gotong.control.v1.RunOutput
+	67,  // 49: gotong.control.v1.RunEvent.summary:type_name -> gotong.control.v1.RunSummary
+	60,  // 50: gotong.control.v1.RunEvent.progress:type_name -> gotong.control.v1.RunProgress
+	62,  // 51: gotong.control.v1.RunEvent.plan:type_name -> gotong.control.v1.RunPlan
+	64,  // 52: gotong.control.v1.RunEvent.stopped:type_name -> gotong.control.v1.RunStopped
+	61,  // 53: gotong.control.v1.RunEvent.waiting:type_name -> gotong.control.v1.RunWaiting
+	66,  // 54: gotong.control.v1.RunEvent.stdout:type_name -> gotong.control.v1.RunOutput
+	63,  // 55: gotong.control.v1.RunPlan.peers:type_name -> gotong.control.v1.RunPeer
+	65,  // 56: gotong.control.v1.RunStopped.running:type_name -> gotong.control.v1.RunTask
+	41,  // 57: gotong.control.v1.FindMatch.entry:type_name -> gotong.control.v1.LsEntry
+	73,  // 58: gotong.control.v1.DiffEvent.change:type_name -> gotong.control.v1.DiffChange
+	74,  // 59: gotong.control.v1.DiffEvent.summary:type_name -> gotong.control.v1.DiffSummary
+	41,  // 60: gotong.control.v1.DiffChange.from:type_name -> gotong.control.v1.LsEntry
+	41,  // 61: gotong.control.v1.DiffChange.to:type_name -> gotong.control.v1.LsEntry
+	79,  // 62: gotong.control.v1.StatsResponse.vault:type_name -> gotong.control.v1.VaultStats
+	81,  // 63: gotong.control.v1.StatsResponse.tree:type_name -> gotong.control.v1.TreeStats
+	80,  // 64: gotong.control.v1.VaultStats.each:type_name -> gotong.control.v1.AloneBytes
+	41,  // 65: gotong.control.v1.TreeStats.largest:type_name -> gotong.control.v1.LsEntry
+	82,  // 66: gotong.control.v1.ForgetRequest.keep:type_name -> gotong.control.v1.KeepPolicy
+	85,  // 67: gotong.control.v1.ForgetResponse.groups:type_name -> gotong.control.v1.ForgetGroup
+	86,  // 68: gotong.control.v1.ForgetGroup.decisions:type_name -> gotong.control.v1.ForgetDecision
+	39,  // 69: gotong.control.v1.ForgetDecision.snapshot:type_name -> gotong.control.v1.Snapshot
+	89,  // 70: gotong.control.v1.PruneEvent.progress:type_name -> gotong.control.v1.WorkProgress
+	90,  // 71: gotong.control.v1.PruneEvent.summary:type_name -> gotong.control.v1.PruneSummary
+	89,  // 72: gotong.control.v1.CheckEvent.progress:type_name -> gotong.control.v1.WorkProgress
+	93,  // 73: gotong.control.v1.CheckEvent.summary:type_name -> gotong.control.v1.CheckSummary
+	12,  // 74: gotong.control.v1.DropOwnerResponse.dropped:type_name -> gotong.control.v1.HeldFor
+	12,  // 75: gotong.control.v1.AllowOwnerResponse.held:type_name -> gotong.control.v1.HeldFor
+	103, // 76: gotong.control.v1.SelfResponse.members:type_name -> gotong.control.v1.SheetMember
+	110, // 77: gotong.control.v1.ViewSnapshotsResponse.snapshots:type_name -> gotong.control.v1.ViewSnapshot
+	111, // 78: gotong.control.v1.ViewSnapshot.root:type_name -> gotong.control.v1.ViewRef
+	111, // 79: gotong.control.v1.ViewObject.object:type_name -> gotong.control.v1.ViewRef
+	111, // 80: gotong.control.v1.ViewReadRequest.object:type_name -> gotong.control.v1.ViewRef
+	119, // 81: gotong.control.v1.TrashResponse.owners:type_name -> gotong.control.v1.TrashOf
+	124, // 82: gotong.control.v1.PauseResponse.donating:type_name -> gotong.control.v1.Donating
+	124, // 83: gotong.control.v1.ResumeResponse.donating:type_name -> gotong.control.v1.Donating
+	125, // 84: gotong.control.v1.Donating.reasons:type_name -> gotong.control.v1.DonateReason
+	127, // 85: gotong.control.v1.Donating.facts:type_name -> gotong.control.v1.DonateFacts
+	126, // 86: gotong.control.v1.Donating.pause:type_name -> gotong.control.v1.DonatePause
+	130, // 87: gotong.control.v1.SubmitRequest.plan:type_name -> gotong.control.v1.SubmitPlan
+	131, // 88: gotong.control.v1.SubmitRequest.content:type_name -> gotong.control.v1.SubmitContent
+	132, // 89: gotong.control.v1.SubmitRequest.end:type_name -> gotong.control.v1.SubmitEnd
+	137, // 90: gotong.control.v1.JobsResponse.jobs:type_name -> gotong.control.v1.JobInfo
+	138, // 91: gotong.control.v1.JobInfo.steps:type_name -> gotong.control.v1.JobStep
+	139, // 92: gotong.control.v1.JobInfo.keepers:type_name -> gotong.control.v1.JobPeer
+	139, // 93: gotong.control.v1.JobInfo.driver:type_name -> gotong.control.v1.JobPeer
+	139, // 94: gotong.control.v1.JobInfo.peers:type_name -> gotong.control.v1.JobPeer
+	142, // 95: gotong.control.v1.JobEvent.task:type_name -> gotong.control.v1.JobTask
+	66,  // 96: gotong.control.v1.JobEvent.output:type_name -> gotong.control.v1.RunOutput
+	137, // 97: gotong.control.v1.JobEvent.end:type_name -> gotong.control.v1.JobInfo
+	66,  // 98: gotong.control.v1.JobEvent.stdout:type_name -> gotong.control.v1.RunOutput
+	145, // 99: gotong.control.v1.WhyJobResponse.peers:type_name -> gotong.control.v1.JobCandidate
+	150, // 100: gotong.control.v1.ConfigValuesResponse.values:type_name -> gotong.control.v1.ConfigValue
+	153, // 101: gotong.control.v1.OutsideResponse.views:type_name -> gotong.control.v1.OutsideView
+	156, // 102: gotong.control.v1.NotifyTestResponse.channels:type_name -> gotong.control.v1.NotifyTested
+	159, // 103: gotong.control.v1.NotifyFriendsResponse.friends:type_name -> gotong.control.v1.NotifyFriend
+	3,   // 104: gotong.control.v1.Control.Status:input_type -> gotong.control.v1.StatusRequest
+	14,  // 105: gotong.control.v1.Control.Peers:input_type -> gotong.control.v1.PeersRequest
+	17,  // 106: gotong.control.v1.Control.Invite:input_type -> gotong.control.v1.InviteRequest
+	19,  // 107: gotong.control.v1.Control.Meet:input_type -> gotong.control.v1.MeetRequest
+	21,  // 108: gotong.control.v1.Control.Remove:input_type -> gotong.control.v1.RemoveRequest
+	24,  // 109: gotong.control.v1.Control.Leave:input_type -> gotong.control.v1.LeaveRequest
+	26,  // 110: gotong.control.v1.Control.Stop:input_type -> gotong.control.v1.StopRequest
+	99,  // 111: gotong.control.v1.Control.Drain:input_type -> gotong.control.v1.DrainRequest
+	28,  // 112: gotong.control.v1.Control.Backup:input_type -> gotong.control.v1.BackupInput
+	37,  // 113: gotong.control.v1.Control.Snapshots:input_type -> gotong.control.v1.SnapshotsRequest
+	40,  // 114: gotong.control.v1.Control.Ls:input_type -> gotong.control.v1.LsRequest
+	42,  // 115: gotong.control.v1.Control.Restore:input_type -> gotong.control.v1.RestoreRequest
+	48,  // 116: gotong.control.v1.Control.Run:input_type -> gotong.control.v1.RunRequest
+	68,  // 117: gotong.control.v1.Control.Find:input_type -> gotong.control.v1.FindRequest
+	70,  // 118: gotong.control.v1.Control.Versions:input_type -> gotong.control.v1.VersionsRequest
+	71,  // 119: gotong.control.v1.Control.Diff:input_type -> gotong.control.v1.DiffRequest
+	75,  // 120: gotong.control.v1.Control.Cat:input_type -> gotong.control.v1.CatRequest
+	77,  // 121: gotong.control.v1.Control.Stats:input_type -> gotong.control.v1.StatsRequest
+	83,  // 122: gotong.control.v1.Control.Forget:input_type -> gotong.control.v1.ForgetRequest
+	87,  // 123: gotong.control.v1.Control.Prune:input_type -> gotong.control.v1.PruneRequest
+	91,  // 124: gotong.control.v1.Control.Check:input_type -> gotong.control.v1.CheckRequest
+	94,  // 125: gotong.control.v1.Control.DropOwner:input_type -> gotong.control.v1.DropOwnerRequest
+	96,  // 126: gotong.control.v1.Control.AllowOwner:input_type -> gotong.control.v1.AllowOwnerRequest
+	116, // 127: gotong.control.v1.Control.Trash:input_type -> gotong.control.v1.TrashRequest
+	117, // 128: gotong.control.v1.Control.EmptyTrash:input_type -> gotong.control.v1.EmptyTrashRequest
+	101, // 129: gotong.control.v1.Control.Self:input_type -> gotong.control.v1.SelfRequest
+	104, // 130: gotong.control.v1.Control.Drill:input_type -> gotong.control.v1.DrillRequest
+	106, // 131: gotong.control.v1.Control.View:input_type -> gotong.control.v1.ViewRequest
+	108, // 132: gotong.control.v1.Control.ViewSnapshots:input_type -> gotong.control.v1.ViewSnapshotsRequest
+	112, // 133: gotong.control.v1.Control.ViewEntries:input_type -> gotong.control.v1.ViewObject
+	114, // 134: gotong.control.v1.Control.ViewRead:input_type -> gotong.control.v1.ViewReadRequest
+	120, // 135: gotong.control.v1.Control.Pause:input_type -> gotong.control.v1.PauseRequest
+	122, // 136: gotong.control.v1.Control.Resume:input_type -> gotong.control.v1.ResumeRequest
+	129, // 137: gotong.control.v1.Control.Submit:input_type -> gotong.control.v1.SubmitRequest
+	134, // 138: gotong.control.v1.Control.Jobs:input_type -> gotong.control.v1.JobsRequest
+	136, // 139: gotong.control.v1.Control.Job:input_type -> gotong.control.v1.JobRequest
+	136, // 140: gotong.control.v1.Control.WatchJob:input_type -> gotong.control.v1.JobRequest
+	140, // 141: gotong.control.v1.Control.JobResults:input_type -> gotong.control.v1.JobResultsRequest
+	136, // 142: gotong.control.v1.Control.CancelJob:input_type -> gotong.control.v1.JobRequest
+	136, // 143: gotong.control.v1.Control.RetryJob:input_type -> gotong.control.v1.JobRequest
+	143, // 144: gotong.control.v1.Control.WhyJob:input_type -> gotong.control.v1.WhyJobRequest
+	146, // 145: gotong.control.v1.Control.ConfigReload:input_type -> gotong.control.v1.ConfigReloadRequest
+	148, // 146: gotong.control.v1.Control.ConfigValues:input_type -> gotong.control.v1.ConfigValuesRequest
+	154, // 147: gotong.control.v1.Control.NotifyTest:input_type -> gotong.control.v1.NotifyTestRequest
+	157, // 148: gotong.control.v1.Control.NotifyFriends:input_type -> gotong.control.v1.NotifyFriendsRequest
+	151, // 149: gotong.control.v1.Control.Outside:input_type -> gotong.control.v1.OutsideRequest
+	160, // 150: gotong.control.v1.Control.OpenPage:input_type -> gotong.control.v1.OpenPageRequest
+	4,   // 151: gotong.control.v1.Control.Status:output_type -> gotong.control.v1.StatusResponse
+	15,  // 152: gotong.control.v1.Control.Peers:output_type -> gotong.control.v1.PeersResponse
+	18,  // 153: gotong.control.v1.Control.Invite:output_type -> gotong.control.v1.InviteResponse
+	20,  // 154: gotong.control.v1.Control.Meet:output_type -> gotong.control.v1.MeetEvent
+	22,  // 155: gotong.control.v1.Control.Remove:output_type -> gotong.control.v1.RemoveResponse
+	25,  // 156: gotong.control.v1.Control.Leave:output_type -> gotong.control.v1.LeaveResponse
+	27,  // 157: gotong.control.v1.Control.Stop:output_type -> gotong.control.v1.StopResponse
+	100, // 158: gotong.control.v1.Control.Drain:output_type -> gotong.control.v1.DrainProgress
+	32,  // 159: gotong.control.v1.Control.Backup:output_type -> gotong.control.v1.BackupEvent
+	38,  // 160: gotong.control.v1.Control.Snapshots:output_type -> gotong.control.v1.SnapshotsResponse
+	41,  // 161: gotong.control.v1.Control.Ls:output_type -> gotong.control.v1.LsEntry
+	43,  // 162: gotong.control.v1.Control.Restore:output_type -> gotong.control.v1.RestoreEvent
+	59,  // 163: gotong.control.v1.Control.Run:output_type -> gotong.control.v1.RunEvent
+	69,  // 164: gotong.control.v1.Control.Find:output_type -> gotong.control.v1.FindMatch
+	69,  // 165: gotong.control.v1.Control.Versions:output_type -> gotong.control.v1.FindMatch
+	72,  // 166: gotong.control.v1.Control.Diff:output_type -> gotong.control.v1.DiffEvent
+	76,  // 167: gotong.control.v1.Control.Cat:output_type -> gotong.control.v1.CatPiece
+	78,  // 168: gotong.control.v1.Control.Stats:output_type -> gotong.control.v1.StatsResponse
+	84,  // 169: gotong.control.v1.Control.Forget:output_type -> gotong.control.v1.ForgetResponse
+	88,  // 170: gotong.control.v1.Control.Prune:output_type -> gotong.control.v1.PruneEvent
+	92,  // 171: gotong.control.v1.Control.Check:output_type -> gotong.control.v1.CheckEvent
+	95,  // 172: gotong.control.v1.Control.DropOwner:output_type -> gotong.control.v1.DropOwnerResponse
+	97,  // 173: gotong.control.v1.Control.AllowOwner:output_type -> gotong.control.v1.AllowOwnerResponse
+	118, // 174: gotong.control.v1.Control.Trash:output_type -> gotong.control.v1.TrashResponse
+	118, // 175: gotong.control.v1.Control.EmptyTrash:output_type -> gotong.control.v1.TrashResponse
+	102, // 176: gotong.control.v1.Control.Self:output_type -> gotong.control.v1.SelfResponse
+	105, // 177: gotong.control.v1.Control.Drill:output_type -> gotong.control.v1.DrillResult
+	107, // 178: gotong.control.v1.Control.View:output_type -> gotong.control.v1.ViewOpened
+	109, // 179: gotong.control.v1.Control.ViewSnapshots:output_type -> gotong.control.v1.ViewSnapshotsResponse
+	113, // 180: gotong.control.v1.Control.ViewEntries:output_type -> gotong.control.v1.ViewNodes
+	115, // 181: gotong.control.v1.Control.ViewRead:output_type -> gotong.control.v1.ViewPiece
+	121, // 182: gotong.control.v1.Control.Pause:output_type -> gotong.control.v1.PauseResponse
+	123, // 183: gotong.control.v1.Control.Resume:output_type -> gotong.control.v1.ResumeResponse
+	133, // 184: gotong.control.v1.Control.Submit:output_type -> gotong.control.v1.SubmitResponse
+	135, // 185: gotong.control.v1.Control.Jobs:output_type -> gotong.control.v1.JobsResponse
+	137, // 186: gotong.control.v1.Control.Job:output_type -> gotong.control.v1.JobInfo
+	137, // 187: gotong.control.v1.Control.WatchJob:output_type -> gotong.control.v1.JobInfo
+	141, // 188: gotong.control.v1.Control.JobResults:output_type -> gotong.control.v1.JobEvent
+	137, // 189: gotong.control.v1.Control.CancelJob:output_type -> gotong.control.v1.JobInfo
+	137, // 190: gotong.control.v1.Control.RetryJob:output_type -> gotong.control.v1.JobInfo
+	144, // 191: gotong.control.v1.Control.WhyJob:output_type -> gotong.control.v1.WhyJobResponse
+	147, // 192: gotong.control.v1.Control.ConfigReload:output_type -> gotong.control.v1.ConfigReloadResponse
+	149, // 193: gotong.control.v1.Control.ConfigValues:output_type -> gotong.control.v1.ConfigValuesResponse
+	155, // 194: gotong.control.v1.Control.NotifyTest:output_type -> gotong.control.v1.NotifyTestResponse
+	158, // 195: gotong.control.v1.Control.NotifyFriends:output_type -> gotong.control.v1.NotifyFriendsResponse
+	152, // 196: gotong.control.v1.Control.Outside:output_type -> gotong.control.v1.OutsideResponse
+	161, // 197: gotong.control.v1.Control.OpenPage:output_type -> gotong.control.v1.OpenPageResponse
+	151, // [151:198] is the sub-list for method output_type
+	104, // [104:151] is the sub-list for method input_type
+	104, // [104:104] is the sub-list for extension type_name
+	104, // [104:104] is the sub-list for extension extendee
+	0,   // [0:104] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_control_proto_init() }
@@ -14032,8 +14116,9 @@ func file_control_v1_control_proto_init() {
 		(*RestoreEvent_Skipped)(nil),
 		(*RestoreEvent_Summary)(nil),
 		(*RestoreEvent_Item)(nil),
+		(*RestoreEvent_Renamed)(nil),
 	}
-	file_control_v1_control_proto_msgTypes[45].OneofWrappers = []any{
+	file_control_v1_control_proto_msgTypes[46].OneofWrappers = []any{
 		(*RunRequest_Start)(nil),
 		(*RunRequest_Data)(nil),
 		(*RunRequest_FileEnd)(nil),
@@ -14041,7 +14126,7 @@ func file_control_v1_control_proto_init() {
 		(*RunRequest_Items)(nil),
 		(*RunRequest_Cancel)(nil),
 	}
-	file_control_v1_control_proto_msgTypes[56].OneofWrappers = []any{
+	file_control_v1_control_proto_msgTypes[57].OneofWrappers = []any{
 		(*RunEvent_Task)(nil),
 		(*RunEvent_Output)(nil),
 		(*RunEvent_Summary)(nil),
@@ -14051,26 +14136,26 @@ func file_control_v1_control_proto_init() {
 		(*RunEvent_Waiting)(nil),
 		(*RunEvent_Stdout)(nil),
 	}
-	file_control_v1_control_proto_msgTypes[69].OneofWrappers = []any{
+	file_control_v1_control_proto_msgTypes[70].OneofWrappers = []any{
 		(*DiffEvent_Change)(nil),
 		(*DiffEvent_Summary)(nil),
 	}
-	file_control_v1_control_proto_msgTypes[85].OneofWrappers = []any{
+	file_control_v1_control_proto_msgTypes[86].OneofWrappers = []any{
 		(*PruneEvent_Progress)(nil),
 		(*PruneEvent_Summary)(nil),
 	}
-	file_control_v1_control_proto_msgTypes[89].OneofWrappers = []any{
+	file_control_v1_control_proto_msgTypes[90].OneofWrappers = []any{
 		(*CheckEvent_Progress)(nil),
 		(*CheckEvent_Problem)(nil),
 		(*CheckEvent_Summary)(nil),
 	}
-	file_control_v1_control_proto_msgTypes[126].OneofWrappers = []any{
+	file_control_v1_control_proto_msgTypes[127].OneofWrappers = []any{
 		(*SubmitRequest_Plan)(nil),
 		(*SubmitRequest_Content)(nil),
 		(*SubmitRequest_Data)(nil),
 		(*SubmitRequest_End)(nil),
 	}
-	file_control_v1_control_proto_msgTypes[138].OneofWrappers = []any{
+	file_control_v1_control_proto_msgTypes[139].OneofWrappers = []any{
 		(*JobEvent_Task)(nil),
 		(*JobEvent_Output)(nil),
 		(*JobEvent_End)(nil),
@@ -14082,7 +14167,7 @@ func file_control_v1_control_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_control_v1_control_proto_rawDesc), len(file_control_v1_control_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   160,
+			NumMessages:   161,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

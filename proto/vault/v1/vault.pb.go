@@ -82,6 +82,55 @@ func (Node_Type) EnumDescriptor() ([]byte, []int) {
 	return file_vault_v1_vault_proto_rawDescGZIP(), []int{1, 0}
 }
 
+type Node_System int32
+
+const (
+	Node_UNIX    Node_System = 0 // also all that earlier versions backed up
+	Node_WINDOWS Node_System = 1
+	Node_MACOS   Node_System = 2
+)
+
+// Enum value maps for Node_System.
+var (
+	Node_System_name = map[int32]string{
+		0: "UNIX",
+		1: "WINDOWS",
+		2: "MACOS",
+	}
+	Node_System_value = map[string]int32{
+		"UNIX":    0,
+		"WINDOWS": 1,
+		"MACOS":   2,
+	}
+)
+
+func (x Node_System) Enum() *Node_System {
+	p := new(Node_System)
+	*p = x
+	return p
+}
+
+func (x Node_System) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Node_System) Descriptor() protoreflect.EnumDescriptor {
+	return file_vault_v1_vault_proto_enumTypes[1].Descriptor()
+}
+
+func (Node_System) Type() protoreflect.EnumType {
+	return &file_vault_v1_vault_proto_enumTypes[1]
+}
+
+func (x Node_System) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Node_System.Descriptor instead.
+func (Node_System) EnumDescriptor() ([]byte, []int) {
+	return file_vault_v1_vault_proto_rawDescGZIP(), []int{1, 1}
+}
+
 // Ref names an object: a stream of bytes of any length, such as the content of
 // a file or the listing of a directory. An empty object has no hash.
 type Ref struct {
@@ -162,9 +211,11 @@ type Node struct {
 	Target        []byte                 `protobuf:"bytes,12,opt,name=target,proto3" json:"target,omitempty"`                               // SYMLINK
 	DeviceMajor   uint32                 `protobuf:"varint,13,opt,name=device_major,json=deviceMajor,proto3" json:"device_major,omitempty"` // devices
 	DeviceMinor   uint32                 `protobuf:"varint,14,opt,name=device_minor,json=deviceMinor,proto3" json:"device_minor,omitempty"`
-	Xattrs        []*Xattr               `protobuf:"bytes,15,rep,name=xattrs,proto3" json:"xattrs,omitempty"` // by rising name
-	Link          *HardLink              `protobuf:"bytes,16,opt,name=link,proto3" json:"link,omitempty"`     // FILE with more than one name
-	Whole         bool                   `protobuf:"varint,17,opt,name=whole,proto3" json:"whole,omitempty"`  // DIRECTORY: the listing has all that was there; nothing was left out or unreadable
+	Xattrs        []*Xattr               `protobuf:"bytes,15,rep,name=xattrs,proto3" json:"xattrs,omitempty"`                                   // by rising name
+	Link          *HardLink              `protobuf:"bytes,16,opt,name=link,proto3" json:"link,omitempty"`                                       // FILE with more than one name
+	Whole         bool                   `protobuf:"varint,17,opt,name=whole,proto3" json:"whole,omitempty"`                                    // DIRECTORY: the listing has all that was there; nothing was left out or unreadable
+	System        Node_System            `protobuf:"varint,18,opt,name=system,proto3,enum=gotong.vault.v1.Node_System" json:"system,omitempty"` // where it was backed up
+	Attributes    uint32                 `protobuf:"varint,19,opt,name=attributes,proto3" json:"attributes,omitempty"`                          // of Windows: 1 read-only, 2 hidden, 4 system, 0x2000 not indexed; SYMLINK: 0x10 to a directory
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -316,6 +367,20 @@ func (x *Node) GetWhole() bool {
 		return x.Whole
 	}
 	return false
+}
+
+func (x *Node) GetSystem() Node_System {
+	if x != nil {
+		return x.System
+	}
+	return Node_UNIX
+}
+
+func (x *Node) GetAttributes() uint32 {
+	if x != nil {
+		return x.Attributes
+	}
+	return 0
 }
 
 // Extent is a part of a sparse file that holds data.
@@ -506,6 +571,7 @@ type Snapshot struct {
 	ListsMissing  bool                   `protobuf:"varint,13,opt,name=lists_missing,json=listsMissing,proto3" json:"lists_missing,omitempty"` // missing is known; earlier versions did not say
 	Sets          []byte                 `protobuf:"bytes,15,opt,name=sets,proto3" json:"sets,omitempty"`                                      // the backup sets of the device, as JSON; only gotong recover reads them
 	Unrestored    bool                   `protobuf:"varint,16,opt,name=unrestored,proto3" json:"unrestored,omitempty"`                         // made after a recovery, before the set was restored: what it lacks may not have been deleted
+	Drives        bool                   `protobuf:"varint,17,opt,name=drives,proto3" json:"drives,omitempty"`                                 // paths of Windows are below their drives and shares in root; earlier versions left these out
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -648,6 +714,13 @@ func (x *Snapshot) GetSets() []byte {
 func (x *Snapshot) GetUnrestored() bool {
 	if x != nil {
 		return x.Unrestored
+	}
+	return false
+}
+
+func (x *Snapshot) GetDrives() bool {
+	if x != nil {
+		return x.Drives
 	}
 	return false
 }
@@ -1132,7 +1205,7 @@ const file_vault_v1_vault_proto_rawDesc = "" +
 	"\x03Ref\x12\x14\n" +
 	"\x05depth\x18\x01 \x01(\rR\x05depth\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\fR\x04hash\x12\x12\n" +
-	"\x04size\x18\x03 \x01(\x04R\x04size\"\x88\x05\n" +
+	"\x04size\x18\x03 \x01(\x04R\x04size\"\x8a\x06\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12.\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x1a.gotong.vault.v1.Node.TypeR\x04type\x12\x12\n" +
@@ -1152,7 +1225,11 @@ const file_vault_v1_vault_proto_rawDesc = "" +
 	"\fdevice_minor\x18\x0e \x01(\rR\vdeviceMinor\x12.\n" +
 	"\x06xattrs\x18\x0f \x03(\v2\x16.gotong.vault.v1.XattrR\x06xattrs\x12-\n" +
 	"\x04link\x18\x10 \x01(\v2\x19.gotong.vault.v1.HardLinkR\x04link\x12\x14\n" +
-	"\x05whole\x18\x11 \x01(\bR\x05whole\"k\n" +
+	"\x05whole\x18\x11 \x01(\bR\x05whole\x124\n" +
+	"\x06system\x18\x12 \x01(\x0e2\x1c.gotong.vault.v1.Node.SystemR\x06system\x12\x1e\n" +
+	"\n" +
+	"attributes\x18\x13 \x01(\rR\n" +
+	"attributes\"k\n" +
 	"\x04Type\x12\v\n" +
 	"\aUNKNOWN\x10\x00\x12\b\n" +
 	"\x04FILE\x10\x01\x12\r\n" +
@@ -1160,7 +1237,11 @@ const file_vault_v1_vault_proto_rawDesc = "" +
 	"\aSYMLINK\x10\x03\x12\b\n" +
 	"\x04FIFO\x10\x04\x12\x14\n" +
 	"\x10CHARACTER_DEVICE\x10\x05\x12\x10\n" +
-	"\fBLOCK_DEVICE\x10\x06\"8\n" +
+	"\fBLOCK_DEVICE\x10\x06\"*\n" +
+	"\x06System\x12\b\n" +
+	"\x04UNIX\x10\x00\x12\v\n" +
+	"\aWINDOWS\x10\x01\x12\t\n" +
+	"\x05MACOS\x10\x02\"8\n" +
 	"\x06Extent\x12\x16\n" +
 	"\x06offset\x18\x01 \x01(\x04R\x06offset\x12\x16\n" +
 	"\x06length\x18\x02 \x01(\x04R\x06length\"1\n" +
@@ -1170,7 +1251,7 @@ const file_vault_v1_vault_proto_rawDesc = "" +
 	"\bHardLink\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\rR\x06device\x12\x14\n" +
 	"\x05inode\x18\x02 \x01(\x04R\x05inode\x12\x14\n" +
-	"\x05names\x18\x03 \x01(\x04R\x05names\"\xa7\x03\n" +
+	"\x05names\x18\x03 \x01(\x04R\x05names\"\xbf\x03\n" +
 	"\bSnapshot\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x18\n" +
 	"\acreated\x18\x02 \x01(\x12R\acreated\x12\x12\n" +
@@ -1190,7 +1271,8 @@ const file_vault_v1_vault_proto_rawDesc = "" +
 	"\x04sets\x18\x0f \x01(\fR\x04sets\x12\x1e\n" +
 	"\n" +
 	"unrestored\x18\x10 \x01(\bR\n" +
-	"unrestored\"\xeb\x01\n" +
+	"unrestored\x12\x16\n" +
+	"\x06drives\x18\x11 \x01(\bR\x06drives\"\xeb\x01\n" +
 	"\rCataloguePart\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x14\n" +
 	"\x05peers\x18\x02 \x03(\fR\x05peers\x124\n" +
@@ -1243,39 +1325,41 @@ func file_vault_v1_vault_proto_rawDescGZIP() []byte {
 	return file_vault_v1_vault_proto_rawDescData
 }
 
-var file_vault_v1_vault_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_vault_v1_vault_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
 var file_vault_v1_vault_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_vault_v1_vault_proto_goTypes = []any{
 	(Node_Type)(0),        // 0: gotong.vault.v1.Node.Type
-	(*Ref)(nil),           // 1: gotong.vault.v1.Ref
-	(*Node)(nil),          // 2: gotong.vault.v1.Node
-	(*Extent)(nil),        // 3: gotong.vault.v1.Extent
-	(*Xattr)(nil),         // 4: gotong.vault.v1.Xattr
-	(*HardLink)(nil),      // 5: gotong.vault.v1.HardLink
-	(*Snapshot)(nil),      // 6: gotong.vault.v1.Snapshot
-	(*CataloguePart)(nil), // 7: gotong.vault.v1.CataloguePart
-	(*Segment)(nil),       // 8: gotong.vault.v1.Segment
-	(*SnapshotEntry)(nil), // 9: gotong.vault.v1.SnapshotEntry
-	(*HeadState)(nil),     // 10: gotong.vault.v1.HeadState
-	(*PartRef)(nil),       // 11: gotong.vault.v1.PartRef
-	(*KeptPart)(nil),      // 12: gotong.vault.v1.KeptPart
+	(Node_System)(0),      // 1: gotong.vault.v1.Node.System
+	(*Ref)(nil),           // 2: gotong.vault.v1.Ref
+	(*Node)(nil),          // 3: gotong.vault.v1.Node
+	(*Extent)(nil),        // 4: gotong.vault.v1.Extent
+	(*Xattr)(nil),         // 5: gotong.vault.v1.Xattr
+	(*HardLink)(nil),      // 6: gotong.vault.v1.HardLink
+	(*Snapshot)(nil),      // 7: gotong.vault.v1.Snapshot
+	(*CataloguePart)(nil), // 8: gotong.vault.v1.CataloguePart
+	(*Segment)(nil),       // 9: gotong.vault.v1.Segment
+	(*SnapshotEntry)(nil), // 10: gotong.vault.v1.SnapshotEntry
+	(*HeadState)(nil),     // 11: gotong.vault.v1.HeadState
+	(*PartRef)(nil),       // 12: gotong.vault.v1.PartRef
+	(*KeptPart)(nil),      // 13: gotong.vault.v1.KeptPart
 }
 var file_vault_v1_vault_proto_depIdxs = []int32{
 	0,  // 0: gotong.vault.v1.Node.type:type_name -> gotong.vault.v1.Node.Type
-	1,  // 1: gotong.vault.v1.Node.content:type_name -> gotong.vault.v1.Ref
-	3,  // 2: gotong.vault.v1.Node.extents:type_name -> gotong.vault.v1.Extent
-	4,  // 3: gotong.vault.v1.Node.xattrs:type_name -> gotong.vault.v1.Xattr
-	5,  // 4: gotong.vault.v1.Node.link:type_name -> gotong.vault.v1.HardLink
-	1,  // 5: gotong.vault.v1.Snapshot.root:type_name -> gotong.vault.v1.Ref
-	8,  // 6: gotong.vault.v1.CataloguePart.segments:type_name -> gotong.vault.v1.Segment
-	9,  // 7: gotong.vault.v1.CataloguePart.snapshots:type_name -> gotong.vault.v1.SnapshotEntry
-	11, // 8: gotong.vault.v1.HeadState.parts:type_name -> gotong.vault.v1.PartRef
-	11, // 9: gotong.vault.v1.KeptPart.ref:type_name -> gotong.vault.v1.PartRef
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	2,  // 1: gotong.vault.v1.Node.content:type_name -> gotong.vault.v1.Ref
+	4,  // 2: gotong.vault.v1.Node.extents:type_name -> gotong.vault.v1.Extent
+	5,  // 3: gotong.vault.v1.Node.xattrs:type_name -> gotong.vault.v1.Xattr
+	6,  // 4: gotong.vault.v1.Node.link:type_name -> gotong.vault.v1.HardLink
+	1,  // 5: gotong.vault.v1.Node.system:type_name -> gotong.vault.v1.Node.System
+	2,  // 6: gotong.vault.v1.Snapshot.root:type_name -> gotong.vault.v1.Ref
+	9,  // 7: gotong.vault.v1.CataloguePart.segments:type_name -> gotong.vault.v1.Segment
+	10, // 8: gotong.vault.v1.CataloguePart.snapshots:type_name -> gotong.vault.v1.SnapshotEntry
+	12, // 9: gotong.vault.v1.HeadState.parts:type_name -> gotong.vault.v1.PartRef
+	12, // 10: gotong.vault.v1.KeptPart.ref:type_name -> gotong.vault.v1.PartRef
+	11, // [11:11] is the sub-list for method output_type
+	11, // [11:11] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_vault_v1_vault_proto_init() }
@@ -1288,7 +1372,7 @@ func file_vault_v1_vault_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_vault_v1_vault_proto_rawDesc), len(file_vault_v1_vault_proto_rawDesc)),
-			NumEnums:      1,
+			NumEnums:      2,
 			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
