@@ -37,3 +37,12 @@ func IsFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(er
 // SyncOpenDir makes the entries of an open directory durable: files created,
 // renamed or removed in it before the call.
 func SyncOpenDir(dir *os.File) error { return dir.Sync() }
+
+// IsOutOfFiles reports whether err says that too many files are open.
+func IsOutOfFiles(err error) bool { return errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) }
+
+// isAboutContent returns false: IsSystem knows the numbers of these systems.
+func isAboutContent(unix.Errno) bool { return false }
+
+// retryWhileOpen calls try once: open files can be renamed and removed here.
+func retryWhileOpen(try func() error) error { return try() }

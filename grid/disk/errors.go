@@ -36,7 +36,7 @@ func IsSystem(err error) bool {
 			return false
 		}
 	}
-	return true
+	return !isAboutContent(number)
 }
 
 // IsNewer reports whether a file has the version of a newer program and not a

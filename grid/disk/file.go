@@ -22,7 +22,7 @@ func WriteFile(path string, data []byte, perm fs.FileMode) error {
 	if err := fill(temp, data, perm); err != nil {
 		return errors.Join(err, os.Remove(temp.Name()))
 	}
-	if err := os.Rename(temp.Name(), path); err != nil {
+	if err := Rename(temp.Name(), path); err != nil {
 		return errors.Join(err, os.Remove(temp.Name()))
 	}
 	return SyncDir(dir)
@@ -62,9 +62,15 @@ func fill(temp *os.File, data []byte, perm fs.FileMode) error {
 	return errors.Join(err, temp.Close())
 }
 
-// Remove deletes the file and makes the deletion durable.
+// Rename is os.Rename. Windows refuses that while a reader or a virus scanner has one of
+// the files open, so there it waits a moment for them.
+func Rename(from, to string) error {
+	return retryWhileOpen(func() error { return os.Rename(from, to) })
+}
+
+// Remove deletes the file and makes the deletion durable. It waits as Rename does.
 func Remove(path string) error {
-	if err := os.Remove(path); err != nil {
+	if err := retryWhileOpen(func() error { return os.Remove(path) }); err != nil {
 		return err
 	}
 	return SyncDir(filepath.Dir(path))
@@ -73,7 +79,11 @@ func Remove(path string) error {
 // ReadFile reads a file that may have at most max bytes; a longer one is an
 // error, not a truncated answer.
 func ReadFile(path string, max int64) ([]byte, error) {
-	f, err := os.Open(path)
+	var f *os.File
+	err := retryWhileOpen(func() (err error) { // WriteFile might be replacing it
+		f, err = os.Open(path)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -98,10 +108,15 @@ func SyncDir(dir string) error {
 	return errors.Join(SyncOpenDir(d), d.Close())
 }
 
+// IsBelowHome reports whether a path is ~ or begins with ~/, on Windows also with ~\.
+func IsBelowHome(path string) bool {
+	return path == "~" || strings.HasPrefix(filepath.ToSlash(path), "~/")
+}
+
 // ExpandHome replaces ~ at the beginning of a path by the home directory of the user who
 // runs this program.
 func ExpandHome(path string) (string, error) {
-	if path != "~" && !strings.HasPrefix(path, "~/") {
+	if !IsBelowHome(path) {
 		return path, nil
 	}
 	user, err := os.UserHomeDir()

@@ -3,7 +3,6 @@ package home
 import (
 	"errors"
 	"io/fs"
-	"syscall"
 
 	"gotong/grid/control"
 	"gotong/grid/disk"
@@ -27,7 +26,7 @@ func (h Home) ExplainOpen(err error) error {
 		f.What, f.Next = "a newer version of gotong made the home "+h.Dir, "install the newest gotong, then gotong up"
 	case disk.IsFull(err):
 		f.What, f.Next = "no space is left on the disk of "+h.Dir, "free some space, then gotong up"
-	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
+	case disk.IsOutOfFiles(err):
 		f.What, f.Next = "too many files are open on this machine", "close other programs or raise the limit (ulimit -n), then gotong up"
 	default:
 		return err

@@ -78,7 +78,7 @@ func (b *Book) loadFile(path string) error {
 	if err != nil || fileName(s.id) != filepath.Base(path) {
 		bad := strings.TrimSuffix(path, fileExt) + ".bad"
 		b.damaged = append(b.damaged, bad)
-		return os.Rename(path, bad)
+		return disk.Rename(path, bad)
 	}
 	b.invites[s.id] = s
 	return nil

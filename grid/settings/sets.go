@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"gotong/grid/disk"
 	"gotong/storage"
 	"gotong/storage/snapshot"
 )
@@ -171,7 +172,7 @@ func (c SetConfig) validate(fault func(field, format string, args ...any)) {
 		paths []string
 	}{{"paths", c.Paths}, {"exclude_files", c.ExcludeFiles}} {
 		for _, path := range list.paths {
-			if !filepath.IsAbs(path) && path != "~" && !strings.HasPrefix(path, "~/") {
+			if !filepath.IsAbs(path) && !disk.IsBelowHome(path) {
 				fault(list.field, "%q is neither absolute nor below ~/", path)
 			}
 		}
