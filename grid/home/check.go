@@ -3,7 +3,6 @@ package home
 import (
 	"errors"
 	"os"
-	"syscall"
 
 	"gotong/grid/control"
 	controlv1 "gotong/proto/control/v1"
@@ -32,7 +31,7 @@ func Check(dir string) error {
 		return nil
 	}
 	if err == nil && !info.IsDir() {
-		err = &os.PathError{Op: "open", Path: dir, Err: syscall.ENOTDIR}
+		err = &os.PathError{Op: "open", Path: dir, Err: errors.New("not a directory")} // ENOTDIR means "not found" on Windows
 	}
 	if err != nil {
 		return NotUsable("this cannot be the home of a peer", err)
@@ -44,4 +43,11 @@ func Check(dir string) error {
 func NotUsable(what string, err error) error {
 	return &control.Failure{Kind: controlv1.Kind_KIND_FAILED, What: what, Meaning: "nothing was changed",
 		Next: "give another directory with --home DIR", Err: err}
+}
+
+// Access is what other users, apart from administrators, can do with a directory.
+type Access struct {
+	Read, Write bool
+	Why         string // the rule that lets them
+	Mend        string // how to keep them out
 }

@@ -126,10 +126,10 @@ func (h newHome) keepAbandonedKey(s home.State) error {
 		return nil //nolint:nilerr // there is none that could have become a member
 	}
 	dir := filepath.Join(h.Dir, abandonedName)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := home.MakePrivate(dir); err != nil {
 		return err
 	}
-	return os.Rename(s.Path(home.NodeKey), filepath.Join(dir, key.PeerID().String()))
+	return disk.Rename(s.Path(home.NodeKey), filepath.Join(dir, key.PeerID().String()))
 }
 
 // removeAbandoned removes the abandoned peers of this home from the grid. It ignores

@@ -65,7 +65,7 @@ func (h newHome) prepare(owner grid.OwnerID) (home.State, error) {
 			return home.State{}, err
 		}
 	}
-	if err := os.Mkdir(fresh.Dir, 0o700); err != nil && !errors.Is(err, os.ErrExist) {
+	if err := home.MakePrivate(fresh.Dir); err != nil {
 		return home.State{}, err
 	}
 	entries, err := os.ReadDir(fresh.Dir)
@@ -90,7 +90,7 @@ func (h newHome) finish(fresh home.State) error {
 	if err := disk.SyncDir(fresh.Dir); err != nil {
 		return err
 	}
-	if err := os.Rename(fresh.Dir, h.State().Dir); err != nil {
+	if err := disk.Rename(fresh.Dir, h.State().Dir); err != nil {
 		return err
 	}
 	if err := disk.SyncDir(h.Dir); err != nil {
@@ -107,7 +107,7 @@ func makeHome(dir string) (newHome, error) {
 	if err := home.Check(dir); err != nil {
 		return newHome{}, err
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := home.MakePrivate(dir); err != nil {
 		return newHome{}, home.NotUsable("cannot make the home", err)
 	}
 	return newHome{home.At(dir)}, nil

@@ -56,7 +56,7 @@ func PutAside(dir string) (aside string, err error) {
 		}
 		aside = fmt.Sprintf("%s-%d", name, n)
 	}
-	if err := os.Rename(h.State().Dir, aside); err != nil {
+	if err := disk.Rename(h.State().Dir, aside); err != nil {
 		return "", home.NotUsable("cannot put the files of the old peer aside", err)
 	}
 	return aside, disk.SyncDir(dir)

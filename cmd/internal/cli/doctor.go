@@ -14,6 +14,7 @@ import (
 
 	"gotong/cmd/internal/config"
 	"gotong/grid/disk"
+	"gotong/grid/home"
 	"gotong/grid/settings"
 	"gotong/tasks/native"
 	"gotong/tasks/rules"
@@ -109,19 +110,14 @@ func (d *doctor) checkMachine(ctx context.Context) {
 }
 
 func (d *doctor) checkHome() {
-	info, err := os.Stat(d.app.home)
-	if err != nil {
-		d.requireOK("home", fmt.Errorf("there is no peer in %s", d.app.home), "", "gotong init, or gotong join")
-		return
-	}
-	mode, do := info.Mode().Perm(), "chmod 700 "+d.app.home
+	others, err := home.AccessOf(d.app.home)
 	switch {
-	case runtime.GOOS == "windows":
-		d.requireOK("home", nil, d.app.home, "")
-	case mode&0o022 != 0:
-		d.requireOK("home", fmt.Errorf("other users can write to %s (mode %04o)", d.app.home, mode), "", do)
-	case mode&0o055 != 0: // its files are protected by their own modes
-		d.wantOK("home", fmt.Errorf("other users can look into %s (mode %04o)", d.app.home, mode), "", do)
+	case err != nil:
+		d.requireOK("home", fmt.Errorf("there is no peer in %s", d.app.home), "", "gotong init, or gotong join")
+	case others.Write:
+		d.requireOK("home", fmt.Errorf("other users can write to %s (%s)", d.app.home, others.Why), "", others.Mend)
+	case others.Read: // the keys in it have their own protection
+		d.wantOK("home", fmt.Errorf("other users can look into %s (%s)", d.app.home, others.Why), "", others.Mend)
 	default:
 		d.requireOK("home", nil, "only you can open "+d.app.home, "")
 	}
@@ -168,7 +164,9 @@ func (d *doctor) checkSandbox(ctx context.Context) {
 	if options.Cgroup, noCgroup = sandbox.FindCgroup(); noCgroup != nil {
 		options.NoCgroup = noCgroup.Error()
 	}
-	d.wantOK("cgroup", noCgroup, "delegated: "+options.Cgroup, "run the peer as a service, which has a cgroup of its own: gotong service install")
+	if runtime.GOOS == "linux" {
+		d.wantOK("cgroup", noCgroup, "delegated: "+options.Cgroup, "run the peer as a service, which has a cgroup of its own: gotong service install")
+	}
 	options.Cgroup = "" // only the peer may use it
 	gives := d.cfg.Slots > 0
 	launcher, err := sandbox.OpenLauncher(options)
@@ -199,7 +197,11 @@ func (d *doctor) checkSandbox(ctx context.Context) {
 	_, err = native.Probe(ctx, launcher)
 	wanted := len(d.cfg.Donate.Native) > 0 && d.cfg.Donate.Native[0] != "none"
 	found := "bubblewrap works; donate.native: " + strings.Join(d.cfg.Donate.Native, ", ")
-	d.addCheck(finding{name: "native commands", required: wanted && gives, why: found, do: "install bubblewrap (apt install bubblewrap), or keep donate.native at none"}, err)
+	do := "keep donate.native at none"
+	if runtime.GOOS == "linux" {
+		do = "install bubblewrap (apt install bubblewrap), or " + do
+	}
+	d.addCheck(finding{name: "native commands", required: wanted && gives, why: found, do: do}, err)
 }
 
 func layerWords(l sandbox.Layer) string {
