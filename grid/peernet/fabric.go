@@ -43,16 +43,17 @@ func (TCP) Listen(ctx context.Context, addr string) (net.Listener, error) {
 		return nil, err
 	}
 	// Only now: the port is this listener's alone, but meetings may begin from it.
-	if tcp, ok := l.(*net.TCPListener); ok {
-		if raw, err := tcp.SyscallConn(); err == nil {
-			_ = sharePort("", "", raw)
-		}
-	}
-	return l, nil
+	return shareListener(ctx, l)
 }
 
 // Dial implements Fabric.
 func (TCP) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	d := net.Dialer{Control: sharePort, KeepAliveConfig: tcpKeepAlive()}
+	return d.DialContext(ctx, "tcp", addr)
+}
+
+// DialFrom implements PortFabric.
+func (TCP) DialFrom(ctx context.Context, local net.Addr, addr string) (net.Conn, error) {
+	d := net.Dialer{LocalAddr: local, Control: sharePort, KeepAliveConfig: tcpKeepAlive()}
 	return d.DialContext(ctx, "tcp", addr)
 }

@@ -25,8 +25,10 @@ func sharePort(_, _ string, c syscall.RawConn) error {
 	return failed
 }
 
-// DialFrom implements PortFabric.
-func (TCP) DialFrom(ctx context.Context, local net.Addr, addr string) (net.Conn, error) {
-	d := net.Dialer{LocalAddr: local, Control: sharePort, KeepAliveConfig: tcpKeepAlive()}
-	return d.DialContext(ctx, "tcp", addr)
+// shareListener lets connections begin from the port of a listener.
+func shareListener(_ context.Context, l net.Listener) (net.Listener, error) {
+	if raw, err := l.(*net.TCPListener).SyscallConn(); err == nil {
+		_ = sharePort("", "", raw) // without it friends relay
+	}
+	return l, nil
 }
