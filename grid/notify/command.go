@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
+	"strings"
 	"time"
 )
 
@@ -28,7 +30,19 @@ func (c command) check() error {
 }
 
 func (c command) send(ctx context.Context, m Message) error {
-	return runProgram(exec.CommandContext(ctx, string(c), m.Text()))
+	return runProgram(exec.CommandContext(ctx, string(c), c.argument(runtime.GOOS, m.Text())))
+}
+
+// batchEscapes replaces what cmd.exe would take for a command or a variable.
+var batchEscapes = strings.NewReplacer(`"`, "'", "%", " percent", "&", "+", "|", "/", "<", "[", ">", "]", "(", "[", ")", "]", "^", " ", "!", ".", "\r", " ", "\n", " ")
+
+// argument returns a text as the program gets it. Windows gives the arguments of a batch
+// file to cmd.exe, and a text can have names that other members chose.
+func (c command) argument(system, text string) string {
+	if system == "windows" && !strings.EqualFold(filepath.Ext(string(c)), ".exe") {
+		return batchEscapes.Replace(text)
+	}
+	return text
 }
 
 // runProgram runs a program to its end. The error has the beginning of what it wrote to
