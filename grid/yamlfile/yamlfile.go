@@ -91,6 +91,13 @@ var (
 	needsQuotes   = regexp.MustCompile("(^|[-:\\[,] )\\s*\\[?[*&!%@`]")
 )
 
+// backslashHint is for paths of Windows in double quotes.
+const backslashHint = `in double quotes a backslash begins an escape: put a path in single quotes, 'C:\Users\Me'`
+
+// quotedWindowsPath matches a text in double quotes that begins as a path of Windows and
+// has a backslash that YAML makes a control character or a blank of.
+var quotedWindowsPath = regexp.MustCompile(`^"([A-Za-z]:|~)(\\\\([^"\\]|\\\\)*)?\\[0abtnvfreNLP_ ]`)
+
 // hints say what people usually meant when the library says so.
 var hints = []struct{ said, hint string }{
 	{"unknown anchor", `a text that begins with one of * & ! % @ needs quotes: "*.tmp"`},
@@ -100,6 +107,8 @@ var hints = []struct{ said, hint string }{
 	{"expected ',' or ']'", `a list that begins with [ ends with ], and a text with # in it needs quotes`},
 	{"could not find expected ':'", `want KEY: VALUE, with a blank behind the colon`},
 	{"did not find expected key", `look below this line for a key that is not in line with the others, or a quote too many`},
+	{"unknown escape character", backslashHint},
+	{"expected hexdecimal number", backslashHint},
 	{"unexpected end of stream", `a quote is missing`},
 }
 
@@ -194,10 +203,13 @@ func (d *Document) rest(n *Node) []byte {
 
 var numberAfterHash = regexp.MustCompile(`^\s+#[0-9]`)
 
-// Lost says what of an unquoted text is not in its node as it was typed: text over
-// several lines, which YAML joins, and a number behind a #, which it takes for a
-// comment. It is empty if the text is whole.
+// Lost says what of a text is not in its node as it was typed: unquoted text over several
+// lines, which YAML joins, a number behind a #, which it takes for a comment, and the
+// backslashes of a path in double quotes. It is empty if the text is whole.
 func (d *Document) Lost(n *Node) string {
+	if n.Style == yaml.DoubleQuotedStyle && quotedWindowsPath.MatchString(d.from(n)) {
+		return backslashHint
+	}
 	if n.Kind != Scalar || n.Style != 0 || n.Value == "" || n.Anchor != "" {
 		return ""
 	}

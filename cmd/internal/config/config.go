@@ -62,22 +62,6 @@ func (r Result) IsSet(key string) bool {
 	return slices.ContainsFunc(r.Values, func(v Value) bool { return v.Key == key && v.Origin != byDefault })
 }
 
-// DefaultHome returns the home directory that is used when none is named:
-// GOTONG_HOME, else the XDG state directory, else the platform's usual place.
-func DefaultHome() (string, error) {
-	if home := os.Getenv(HomeVariable); home != "" {
-		return filepath.Abs(home)
-	}
-	if state := os.Getenv("XDG_STATE_HOME"); filepath.IsAbs(state) {
-		return filepath.Join(state, "gotong"), nil
-	}
-	user, err := os.UserHomeDir()
-	if err != nil {
-		return "", fmt.Errorf("no home directory: %w; name one with --home DIR", err)
-	}
-	return filepath.Join(user, ".local", "state", "gotong"), nil
-}
-
 // Load reads the configuration of a home directory. A missing file is no
 // error. flags may be nil; only flags that were given on the command line
 // count. All faults are reported together.
@@ -132,8 +116,8 @@ func loadText(text []byte, file string, flags *pflag.FlagSet, environ []string) 
 	if result.Refused = append(misread, refused...); err == nil {
 		err = held.locate(result.Config.Validate())
 	}
-	if err != nil {
-		return Result{}, fmt.Errorf("configuration of %s: %w", file, err)
+	if err != nil { // a value that was misread can be the cause
+		return Result{}, fmt.Errorf("configuration of %s: %w", file, errors.Join(err, errors.Join(result.Refused...)))
 	}
 	for key, value := range flatten(hideSecrets(result.Config)) {
 		entries, list := value.([]string)
