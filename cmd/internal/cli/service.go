@@ -27,7 +27,7 @@ func (a *app) serviceCommand() *cobra.Command {
 		Args:    subcommandOnly,
 		RunE:    func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
-	c.AddCommand(a.serviceInstallCommand(), a.serviceUninstallCommand())
+	c.AddCommand(a.serviceInstallCommand(), serviceStatusCommand(a), a.serviceUninstallCommand())
 	return c
 }
 
@@ -59,8 +59,9 @@ func (a *app) serviceInstallCommand() *cobra.Command {
 		Short: "Start the peer now, and again at every boot or login",
 		Long: `Install writes a systemd unit that runs "gotong up" with this program for the home
 directory, and starts it: a unit of your own, or as root a unit of the machine,
-which runs as the owner of the home. On macOS it writes a launch agent; on Windows
-it says how to do the same by hand.
+which runs as the owner of the home. On macOS it writes a launch agent. On Windows
+it adds a copy of this program to your startup apps, which needs no administrator.
+A peer that fails is restarted.
 
 A peer that runs without being a service is stopped and started again as one.
 Running install again rewrites the file and restarts the peer. A file that it did not
@@ -79,7 +80,7 @@ func (a *app) serviceUninstallCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "uninstall",
 		Short: "Remove the service; the home is kept",
-		Long: `Uninstall stops the peer that runs as a service, and removes the file that install
+		Long: `Uninstall stops the peer that runs as a service, and removes what install
 wrote, and no other file. The home and everything in it is kept; to run the peer
 again: gotong up.`,
 		Example: "  gotong service uninstall --dry-run\n  gotong service uninstall",
@@ -88,6 +89,52 @@ again: gotong up.`,
 	flags.define(c)
 	c.RunE = func(c *cobra.Command, _ []string) error { return a.serviceUninstall(c.Context(), flags) }
 	return c
+}
+
+func serviceStatusCommand(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "status",
+		Short: "Show whether the service runs, and where it logs",
+		Long: `Status shows whether a service is installed, whether it runs, whether the peer of the
+home answers, and where the log is. How your backups are: gotong status.`,
+		Example: "  gotong service status\n  gotong service status --json",
+		Args:    exactArgs(0),
+	}
+	user := c.Flags().Bool("user", userService(), "show the service of this user, not that of the machine")
+	c.RunE = func(c *cobra.Command, _ []string) error { return printServiceStatus(c.Context(), a, *user) }
+	return c
+}
+
+func printServiceStatus(ctx context.Context, a *app, user bool) error {
+	unit, err := service.UnitOf(runtime.GOOS, user)
+	if err != nil {
+		return err
+	}
+	_, err = os.Stat(unit.Path)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	installed := err == nil
+	_, running := unit.State(ctx) // the unit of a package runs without that file
+	answers := a.callPeer(ctx, func(context.Context, controlv1.ControlClient) error { return nil }) == nil
+	switch {
+	case a.json:
+		return a.printJSON(document{{"installed", installed}, {"running", running}, {"peer_answers", answers}, {"file", unit.Path}, {"log", unit.Log}})
+	case running && answers:
+		tell(a.stdout, "The service runs, and the peer answers.\n")
+	case running:
+		tell(a.stdout, "The service runs, but the peer of %s does not answer: see the log.\n", printable(a.home))
+	case installed:
+		tell(a.stdout, "The service is installed, but does not run. To start it: gotong service install\n")
+	default:
+		tell(a.stdout, "No service is installed. To run the peer from now on: gotong service install\n")
+		return nil
+	}
+	if installed {
+		fmt.Fprintf(a.stdout, "file: %s\n", printable(unit.Path))
+	}
+	_, err = fmt.Fprintf(a.stdout, "log:  %s\n", printable(unit.Log))
+	return err
 }
 
 func (a *app) serviceInstall(ctx context.Context, flags serviceFlags) error {
@@ -117,10 +164,15 @@ func (a *app) serviceInstall(ctx context.Context, flags serviceFlags) error {
 	if old != "" && !strings.Contains(old, home) {
 		return &failure{code: exitFailed, what: unit.Path + " runs the peer of another home", meaning: "nothing was changed", next: "gotong service uninstall, then the same command again"}
 	}
-	commands, takesOver := unit.Start, false
-	if old != "" && runCommand(ctx, unit.Active) == nil {
+	commands, loaded, running := unit.Start, false, false
+	if old != "" {
+		loaded, running = unit.State(ctx)
+	}
+	if loaded {
 		commands = unit.Again
-	} else if takesOver = inUse != nil; takesOver && a.callPeer(ctx, canStop) != nil {
+	}
+	takesOver := inUse != nil && !running
+	if takesOver && a.callPeer(ctx, canStop) != nil {
 		return &failure{code: int(inUse.Kind), what: inUse.What, meaning: "nothing was changed; a service cannot use the home while another process does", next: "stop that one, then run the same command again", cause: inUse}
 	}
 	if flags.dryRun {
@@ -143,7 +195,15 @@ func (a *app) serviceInstall(ctx context.Context, flags serviceFlags) error {
 		}
 		commands, meaning = commands[last:], unit.Path+" is written, but the peer was stopped and may not run as a service yet"
 	}
-	if err := runCommands(ctx, commands, meaning); err != nil {
+	left := commands
+	if running && unit.Lingers {
+		if err := runCommands(ctx, commands[:1], meaning); err != nil {
+			return err
+		}
+		awaitUnloaded(ctx, unit)
+		left = commands[1:]
+	}
+	if err := runCommands(ctx, left, meaning); err != nil {
 		return err
 	}
 	if a.json {
@@ -171,6 +231,9 @@ func (a *app) serviceUninstall(ctx context.Context, flags serviceFlags) error {
 		}
 		tell(a.stdout, "No service is installed: there is no %s\n", printable(unit.Path))
 		return nil
+	}
+	if unit.Remove != nil && runCommand(ctx, unit.Active) != nil {
+		unit.Stop = unit.Remove
 	}
 	if flags.dryRun {
 		return a.printService(unit.Path, "", unit.Stop, true)
@@ -214,6 +277,9 @@ func runCommands(ctx context.Context, commands [][]string, meaning string) error
 			var left []string
 			for _, c := range commands[i:] {
 				left = append(left, shellWords(c))
+			}
+			if runtime.GOOS == "windows" { // whose shells do not read these words
+				left = []string{"the same command again"}
 			}
 			return &failure{code: exitFailed, what: err.Error(), meaning: meaning, next: strings.Join(left, " && "), cause: err}
 		}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -103,6 +104,16 @@ func (a *app) stopPeer(ctx context.Context) error {
 // awaitIdle waits until the peer of a home, which is stopping, has ended.
 func awaitIdle(ctx context.Context, dir string) error {
 	return tryUntilDone(ctx, func(context.Context) error { return home.CheckIdle(dir) })
+}
+
+// awaitUnloaded waits until the service manager has let go of a service that is stopping.
+func awaitUnloaded(ctx context.Context, unit service.Unit) {
+	_ = tryUntilDone(ctx, func(ctx context.Context) error { // if it stays, the next command says so
+		if loaded, _ := unit.State(ctx); loaded {
+			return errors.New("still loaded")
+		}
+		return nil
+	})
 }
 
 // awaitPeer waits until the peer, which has just been started, answers.

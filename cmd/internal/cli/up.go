@@ -12,6 +12,7 @@ import (
 
 	"gotong/cmd/internal/child"
 	"gotong/cmd/internal/config"
+	"gotong/cmd/internal/service"
 	"gotong/grid/home"
 	"gotong/grid/node"
 	"gotong/grid/settings"
@@ -49,6 +50,8 @@ it means that the terminal was closed.`,
 	}
 	addPeerFlags(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
+		c.SetContext(service.UntilStopped(c.Context()))
+		a.stderr = service.LogOr(a.stderr)
 		if err := a.awaitHome(c.Context()); err != nil {
 			return unlessStopped(c.Context(), err)
 		}

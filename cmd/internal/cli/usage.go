@@ -50,8 +50,8 @@ var otherWords = map[string]string{
 	"quit":  "gotong stop; gotong pause only stops the work for others",
 
 	"restart": "gotong service install, which restarts the service",
-	"log":     "gotong status; what the service logs: journalctl --user -u gotong",
-	"logs":    "gotong status; what the service logs: journalctl --user -u gotong",
+	"log":     "gotong status; where the service logs: gotong service status",
+	"logs":    "gotong status; where the service logs: gotong service status",
 	"update":  "install it as you did before; then: gotong service install",
 	"upgrade": "install it as you did before; then: gotong service install",
 

@@ -1,21 +1,22 @@
 // Package service has what a service manager needs to run a peer from now on: the file of
-// a systemd unit or of a launch agent, and the commands that begin and end it.
+// a systemd unit or of a launch agent, and the commands that begin and end it. Windows
+// has no service manager for users without special rights, so this package has one: the
+// supervisor.
 package service
 
 import (
-	"encoding/xml"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
-	"gotong/configs"
 	"gotong/grid/control"
 	"gotong/grid/disk"
 	controlv1 "gotong/proto/control/v1"
@@ -31,11 +32,20 @@ var SystemUnits = "/etc/systemd/system"
 // Unit describes how a service manager runs a peer.
 type Unit struct {
 	Path   string     // of its file
-	Active []string   // exits with 0 when the service runs
+	Active []string   // exits with 0 when the service is loaded
 	Start  [][]string // after the file was written
-	Again  [][]string // the same when the service runs already
+	Again  [][]string // the same when the service is loaded already
 	Stop   [][]string // ends the service and removes the file
 	Remark string     // for the user, after the installation
+	Log    string     // the file with what the peer logs, or the command that shows it
+
+	// Remove, if not nil, replaces Stop for a service that is not loaded.
+	Remove [][]string
+	// Lingers says that the service can still be loaded when the first command of Again
+	// has returned. The second must wait for that to end.
+	Lingers bool
+
+	running string // what Active prints if a service that is loaded also runs
 
 	// Text returns the text of the file, and the part of it that names the home.
 	Text func(program, home string) (text, named string, err error)
@@ -48,128 +58,13 @@ func UnitOf(system string, user bool) (Unit, error) {
 		return systemdUnit(user)
 	case system == "darwin" && user:
 		return launchAgent()
-	case system == "darwin":
-		return Unit{}, errors.New("on macOS a peer can only be a service of a user")
-	case system == "windows":
-		return Unit{}, &control.Failure{Kind: controlv1.Kind_KIND_FAILED, What: "this command cannot install or remove a service on Windows", Meaning: "nothing was changed; a scheduled task can start the peer at logon",
-			Next: `schtasks /Create /SC ONLOGON /TN gotong /TR "\"PROGRAM\" --home \"HOME\" up"; to undo that: schtasks /Delete /TN gotong`}
+	case system == "windows" && user:
+		return supervisorUnit()
+	case system == "darwin", system == "windows":
+		return Unit{}, errors.New("on macOS and Windows a peer can only be a service of a user")
 	}
 	return Unit{}, &control.Failure{Kind: controlv1.Kind_KIND_FAILED, What: "this command does not support the service manager of " + system, Meaning: "nothing was changed",
 		Next: "make the system run this at boot: gotong --home HOME up"}
-}
-
-func systemdUnit(user bool) (Unit, error) {
-	const name = "gotong.service"
-	systemctl := func(words ...string) []string {
-		if user {
-			return append([]string{"systemctl", "--user"}, words...)
-		}
-		return append([]string{"systemctl"}, words...)
-	}
-	path, remark := filepath.Join(SystemUnits, name), ""
-	if user {
-		dir, err := os.UserConfigDir()
-		if err != nil {
-			return Unit{}, err
-		}
-		path = filepath.Join(dir, "systemd", "user", name)
-		remark = "It runs while you are logged in; to keep it running always: loginctl enable-linger"
-	}
-	return Unit{
-		Path: path, Remark: remark,
-		Active: systemctl("is-active", "--quiet", name),
-		Start:  [][]string{systemctl("daemon-reload"), systemctl("enable", "--now", name)},
-		Again:  [][]string{systemctl("daemon-reload"), systemctl("enable", name), systemctl("restart", name)},
-		Stop:   [][]string{systemctl("disable", "--now", name), {"rm", path}, systemctl("daemon-reload")},
-		Text:   func(program, home string) (string, string, error) { return systemdText(program, home, user) },
-	}, nil
-}
-
-// systemdText is configs.Unit for this program and home.
-func systemdText(program, home string, user bool) (text, named string, err error) {
-	named = "--home " + systemdQuote(home, true)
-	_, text, _ = strings.Cut(configs.Unit, "[Unit]\n") // without the comment on how to copy it
-	text = strings.ReplaceAll(text, configs.UnitProgram, systemdQuote(program, false)+" "+named)
-	if !user {
-		// The files of a home belong to its owner, and a peer needs no more rights.
-		owner, err := fileOwner(home)
-		if err != nil {
-			return "", "", err
-		}
-		if owner != 0 {
-			text = strings.Replace(text, "[Service]\n", fmt.Sprintf("[Service]\nUser=%d\n", owner), 1)
-		}
-		text = strings.Replace(text, "WantedBy=default.target", "WantedBy=multi-user.target", 1)
-	}
-	return "# " + mark + ", which writes it again; gotong service uninstall removes it.\n[Unit]\n" + text, named, nil
-}
-
-// systemdQuote quotes a word of a command line in a unit. Variables are replaced in
-// arguments, but not in the path of the program.
-func systemdQuote(word string, argument bool) string {
-	replace := []string{`\`, `\\`, `"`, `\"`, "%", "%%"}
-	if argument {
-		replace = append(replace, "$", "$$")
-	}
-	return `"` + strings.NewReplacer(replace...).Replace(word) + `"`
-}
-
-func launchAgent() (Unit, error) {
-	dir, err := os.UserHomeDir()
-	if err != nil {
-		return Unit{}, err
-	}
-	path := filepath.Join(dir, "Library", "LaunchAgents", agentLabel+".plist")
-	domain := "gui/" + strconv.Itoa(os.Getuid())
-	start, end := []string{"launchctl", "bootstrap", domain, path}, []string{"launchctl", "bootout", domain + "/" + agentLabel}
-	return Unit{
-		Path: path, Remark: "It runs while you are logged in",
-		Active: []string{"launchctl", "print", domain + "/" + agentLabel},
-		Start:  [][]string{start},
-		Again:  [][]string{end, start},
-		Stop:   [][]string{end, {"rm", path}},
-		Text:   agentText,
-	}, nil
-}
-
-const agentLabel = "gotong"
-
-func agentText(program, home string) (text, named string, err error) {
-	named = xmlString(home)
-	return `<?xml version="1.0" encoding="UTF-8"?><!-- ` + mark + `, which writes it again; gotong service uninstall removes it. -->
-<!DOCTYPE plist PUBLIC "-//Apple//DTD PLIST 1.0//EN" "http://www.apple.com/DTDs/PropertyList-1.0.dtd">
-<plist version="1.0">
-<dict>
-	<key>Label</key>
-	` + xmlString(agentLabel) + `
-	<key>ProgramArguments</key>
-	<array>
-		` + xmlString(program) + `
-		<string>--home</string>
-		` + named + `
-		<string>up</string>
-	</array>
-	<key>RunAtLoad</key>
-	<true/>
-	<key>KeepAlive</key>
-	<dict>
-		<key>SuccessfulExit</key>
-		<false/>
-	</dict>
-	<key>ThrottleInterval</key>
-	<integer>30</integer>
-	<key>Nice</key>
-	<integer>5</integer>
-</dict>
-</plist>
-`, named, nil
-}
-
-func xmlString(text string) string {
-	var b strings.Builder
-	b.WriteString("<string>")
-	_ = xml.EscapeText(&b, []byte(text)) // to memory: cannot fail
-	return b.String() + "</string>"
 }
 
 const maxUnitBytes = 1 << 20
@@ -191,11 +86,10 @@ func (u Unit) Installed() (string, error) {
 	return string(old), nil
 }
 
-// StartedThis reports whether a service manager started this process itself, not a shell or
-// another program in between.
-func StartedThis() bool {
-	return os.Getenv("SYSTEMD_EXEC_PID") == strconv.Itoa(os.Getpid()) ||
-		os.Getenv("XPC_SERVICE_NAME") == agentLabel && os.Getppid() == 1
+// State reports whether the service manager has loaded the service, and whether that runs.
+func (u Unit) State(ctx context.Context) (loaded, running bool) {
+	said, err := exec.CommandContext(ctx, u.Active[0], u.Active[1:]...).Output()
+	return err == nil, err == nil && strings.Contains(string(said), u.running)
 }
 
 // goCache matches the temporary programs of go run.

@@ -51,7 +51,7 @@ func TestSystemdTextOfTheMachineRunsAsTheOwnerOfTheHome(t *testing.T) {
 }
 
 func TestAgentTextIsXML(t *testing.T) {
-	text, _, err := agentText("/a<b/gotong", "/Users/x & y")
+	text, _, err := agentText("/a<b/gotong", "/Users/x & y", "/Users/x & y/log")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,11 +96,9 @@ func TestServiceProgramIsThereToStay(t *testing.T) {
 }
 
 func TestServiceUnitOfOtherSystems(t *testing.T) {
-	for system, next := range map[string]string{"windows": "schtasks /Create", "plan9": "at boot"} {
-		_, err := UnitOf(system, true)
-		var f *control.Failure
-		if !errors.As(err, &f) || f.Kind != controlv1.Kind_KIND_FAILED || !strings.Contains(f.Next, next) {
-			t.Errorf("%s: %v", system, err)
-		}
+	_, err := UnitOf("plan9", true)
+	var f *control.Failure
+	if !errors.As(err, &f) || f.Kind != controlv1.Kind_KIND_FAILED || !strings.Contains(f.Next, "at boot") {
+		t.Error(err)
 	}
 }
