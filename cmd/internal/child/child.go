@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"os"
 	"os/exec"
+	"runtime"
 	"strings"
 
 	"gotong/grid/control"
@@ -29,8 +30,17 @@ func NewProgram(home string) (Program, error) {
 // Command returns a command that was not started. When ctx ends it is interrupted.
 func (p Program) Command(ctx context.Context, args ...string) *exec.Cmd {
 	c := exec.CommandContext(ctx, p.path, append([]string{"--home", p.home}, args...)...)
-	c.Cancel = func() error { return c.Process.Signal(os.Interrupt) }
+	c.Cancel = func() error { return Interrupt(c.Process) }
 	return c
+}
+
+// Interrupt ends a command as Ctrl-C does. Windows cannot send that to one process, so
+// there it is killed, which is as safe.
+func Interrupt(p *os.Process) error {
+	if runtime.GOOS == "windows" {
+		return p.Kill()
+	}
+	return p.Signal(os.Interrupt)
 }
 
 // Run runs a command to its end. each gets the lines that it prints.

@@ -22,6 +22,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"gotong/cmd/internal/config"
+	"gotong/cmd/internal/screen"
 )
 
 // output is where results go, and how they are written.
@@ -40,6 +41,9 @@ type app struct {
 	partFiles  []string // instead of it, for some of them
 }
 
+// Cobra would refuse every command that the Explorer of Windows starts, as for a shortcut.
+func init() { cobra.MousetrapHelpText = "" }
+
 // Main runs one command line and returns its exit code.
 func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	if code, ok := runHidden(args, stdin, stdout); ok {
@@ -48,7 +52,12 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	a := &app{output: output{console: console{stdin: stdin, stderr: stderr, interrupted: ctx.Done()}, stdout: stdout}}
+	screen.UseEscapes(stderr) // for lines of progress
 	root := a.rootCommand()
+	clicked := len(args) == 0 && isTerminal(stdin) && isTerminal(stdout) && screen.HasOwnWindow()
+	if clicked {
+		root.RunE = func(c *cobra.Command, _ []string) error { return startAndOpenPage(c.Context(), a) }
+	}
 	root.SetArgs(args)
 	root.SetIn(stdin)
 	root.SetOut(stdout)
@@ -62,6 +71,9 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 		f = interruptedFailure(err)
 	}
 	a.printFailure(f)
+	if clicked {
+		_, _ = a.askLine("Press Enter to close this window. ") // it closes either way
+	}
 	return f.code
 }
 
@@ -95,7 +107,7 @@ peers or too little redundancy, 10 not set up or peer not running, 11 busy,
 		SilenceUsage:      true,
 		PersistentPreRunE: func(c *cobra.Command, _ []string) error { return a.resolveHome(c) },
 	}
-	root.PersistentFlags().StringVar(&a.home, "home", "", "`directory` of this peer (default: $GOTONG_HOME, else by XDG)")
+	root.PersistentFlags().StringVar(&a.home, "home", "", "`directory` of this peer (default: $GOTONG_HOME, else the usual place of this system)")
 	root.PersistentFlags().BoolVar(&a.json, "json", false, "print JSON")
 	root.PersistentFlags().StringVar(&a.phraseFile, "phrase-file", "", "`file` with the recovery phrase, - for standard input: to read snapshots on a write-only device, for drill and recovery-sheet")
 	root.SetFlagErrorFunc(flagError)

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"runtime"
 	"strings"
 	"unicode/utf8"
 
 	"golang.org/x/term"
 
 	"gotong/cmd/internal/paper"
+	"gotong/cmd/internal/screen"
 	"gotong/grid"
 	"gotong/grid/identity"
 	"gotong/grid/invite"
@@ -69,10 +69,8 @@ func (c *console) questions() paper.Terminal {
 	return paper.Terminal{
 		Ask: func(prompt string) (string, error) {
 			line, err := c.askLine(prompt)
-			if screen, ok := c.stderr.(*os.File); ok && err == nil && isTerminal(screen) && runtime.GOOS != "windows" {
-				if width, _, err := term.GetSize(int(screen.Fd())); err == nil && width > 0 {
-					fmt.Fprintf(screen, "\x1b[%dA\x1b[J", 1+(len(prompt)+utf8.RuneCountInString(line))/width)
-				}
+			if width, _ := screen.Size(c.stderr); err == nil && width > 0 && screen.UseEscapes(c.stderr) {
+				fmt.Fprintf(c.stderr, "\x1b[%dA\x1b[J", 1+(len(prompt)+utf8.RuneCountInString(line))/width)
 			}
 			return line, err
 		},

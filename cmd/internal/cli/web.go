@@ -38,19 +38,37 @@ and connect with ssh -L 8385:127.0.0.1:8385 HOST.`,
 		Example: "  gotong web\n  gotong web --json",
 		Args:    exactArgs(0),
 	}
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		if _, err := home.Open(a.home); err != nil && failureOf(err).code == exitNotSetUp {
-			return firstStart(c.Context(), a)
-		}
-		return a.callPeer(c.Context(), func(ctx context.Context, peer controlv1.ControlClient) error {
-			page, err := peer.OpenPage(ctx, &controlv1.OpenPageRequest{})
-			if err != nil {
-				return err
-			}
-			return showPage(a, a.home, page.Url)
-		})
-	}
+	c.RunE = func(c *cobra.Command, _ []string) error { return openPage(c.Context(), a) }
 	return c
+}
+
+// openPage shows the page of the running peer, or the one that makes a peer.
+func openPage(ctx context.Context, a *app) error {
+	if _, err := home.Open(a.home); err != nil && failureOf(err).code == exitNotSetUp {
+		return firstStart(ctx, a)
+	}
+	return a.callPeer(ctx, func(ctx context.Context, peer controlv1.ControlClient) error {
+		page, err := peer.OpenPage(ctx, &controlv1.OpenPageRequest{})
+		if err != nil {
+			return err
+		}
+		return showPage(a, a.home, page.Url)
+	})
+}
+
+// startAndOpenPage is what a double click on the program does. It offers to start a peer
+// that is not running, and opens the page.
+func startAndOpenPage(ctx context.Context, a *app) error {
+	if home.CheckIdle(a.home) == nil {
+		runs, err := offerService(ctx, a)
+		if runs {
+			err = awaitPeer(ctx, a)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return openPage(ctx, a)
 }
 
 // showPage opens an address in the browser, or prints it. dir is private.

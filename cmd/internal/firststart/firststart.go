@@ -72,7 +72,7 @@ func (s *Setup) Wait(ctx context.Context, started func()) error {
 	go func() { ended <- s.peer.Wait() }()
 	select {
 	case <-ctx.Done():
-		_ = s.peer.Process.Signal(os.Interrupt) // it may have ended
+		_ = child.Interrupt(s.peer.Process) // it may have ended
 		<-ended
 		return nil
 	case err := <-ended:

@@ -24,6 +24,13 @@ func Size(stream any) (columns, rows int) {
 	return columns, rows
 }
 
+// UseEscapes reports whether a stream is a terminal that obeys escape sequences. A console
+// of Windows does so from this call on.
+func UseEscapes(stream any) bool {
+	columns, _ := Size(stream)
+	return columns > 0 && enableEscapes(stream.(*os.File))
+}
+
 // Colour is how a terminal shows a text.
 type Colour int
 
@@ -36,7 +43,7 @@ const (
 // Paint returns a text in a colour if a stream is a terminal that shows it and its user
 // wants any; see no-color.org.
 func Paint(stream any, colour Colour, text string) string {
-	if columns, _ := Size(stream); columns == 0 || os.Getenv("NO_COLOR") != "" || os.Getenv("TERM") == "dumb" {
+	if !UseEscapes(stream) || os.Getenv("NO_COLOR") != "" || os.Getenv("TERM") == "dumb" {
 		return text
 	}
 	return fmt.Sprintf("\x1b[%dm%s\x1b[0m", colour, text)
