@@ -1,6 +1,6 @@
 // Command packaging builds what people install: static programs, packages for Debian and
-// Fedora, and a file of checksums. The same commit and the same Go give the same bytes,
-// wherever and whenever. Run it from anywhere in a checkout:
+// Fedora, archives for Windows and macOS, and a file of checksums. The same commit and the
+// same Go give the same bytes, wherever and whenever. Run it anywhere in a checkout:
 //
 //	go -C cmd/internal/packaging run .
 package main
@@ -23,7 +23,8 @@ import (
 	"time"
 )
 
-// allTargets are the systems for which programs are built. Those of Linux become packages too.
+// allTargets are the systems for which programs are built. Those of Linux become packages
+// too, the others archives.
 const allTargets = "linux/amd64,linux/arm64,darwin/amd64,darwin/arm64,windows/amd64"
 
 func main() {
@@ -128,10 +129,13 @@ func (b *builder) buildAll(ctx context.Context, targets []string) error {
 		return err
 	}
 	for target, program := range programs {
-		if arch, ok := strings.CutPrefix(target, "linux/"); ok {
-			if err := b.buildPackages(ctx, arch, program, shared); err != nil {
-				return fmt.Errorf("packages for %s: %w", target, err)
-			}
+		if system, arch, _ := strings.Cut(target, "/"); system == "linux" {
+			err = b.buildPackages(ctx, arch, program, shared)
+		} else {
+			err = b.buildArchive(ctx, system, arch, program)
+		}
+		if err != nil {
+			return fmt.Errorf("packages for %s: %w", target, err)
 		}
 	}
 	return nil

@@ -26,6 +26,9 @@ sandboxed tasks for each other.`
 // formats are the kinds of packages, with the directory in which zsh looks for completions.
 var formats = map[string]string{"deb": "/usr/share/zsh/vendor-completions", "rpm": "/usr/share/zsh/site-functions"}
 
+// documents come with the program on every system.
+var documents = []string{"docs/backups.md", "docs/giving.md", "docs/batches.md", "docs/trouble.md", "docs/install.md", "docs/jobs.md", "docs/security.md", "configs/gotong.yaml"}
+
 // content is what all packages have, whatever their architecture.
 type content struct {
 	version string            // of the program
@@ -85,7 +88,7 @@ func (b *builder) readProgram(ctx context.Context, program string) (*content, er
 	if err := b.add(c, "/usr/lib/systemd/user/gotong.service", unit); err != nil {
 		return nil, err
 	}
-	for _, document := range []string{"docs/backups.md", "docs/giving.md", "docs/batches.md", "docs/trouble.md", "docs/install.md", "docs/jobs.md", "docs/security.md", "configs/gotong.yaml"} {
+	for _, document := range documents {
 		c.files["/usr/share/doc/gotong/"+filepath.Base(document)] = filepath.Join(b.top, document)
 	}
 	return c, nil
@@ -123,7 +126,7 @@ func serviceUnit(top string) ([]byte, error) {
 
 // buildPackages builds the packages of a program for Linux.
 func (b *builder) buildPackages(ctx context.Context, arch, program string, shared *content) error {
-	notices, err := b.notices(ctx, arch)
+	notices, err := b.notices(ctx, "linux", arch)
 	if err != nil {
 		return err
 	}
@@ -179,12 +182,12 @@ func (b *builder) describe(arch, version string) *nfpm.Info {
 }
 
 // notices writes the licences of everything that is in the program, which must come with it.
-func (b *builder) notices(ctx context.Context, arch string) (string, error) {
+func (b *builder) notices(ctx context.Context, system, arch string) (string, error) {
 	own, err := os.ReadFile(filepath.Join(b.top, "LICENSE"))
 	if err != nil {
 		return "", err
 	}
-	list, err := output(ctx, b.top, "env", "GOOS=linux", "GOARCH="+arch, "CGO_ENABLED=0", "GOFLAGS=-mod=readonly", "go", "list", "-deps",
+	list, err := output(ctx, b.top, "env", "GOOS="+system, "GOARCH="+arch, "CGO_ENABLED=0", "GOFLAGS=-mod=readonly", "go", "list", "-deps",
 		"-f", "{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}}\t{{.Dir}}{{end}}{{end}}", "./cmd/gotong")
 	if err != nil {
 		return "", err
@@ -205,7 +208,7 @@ func (b *builder) notices(ctx context.Context, arch string) (string, error) {
 		fmt.Fprintf(&text, "\n%s\n%s\n\n%s\n", strings.Repeat("-", 72), module, licence)
 	}
 	fmt.Fprintf(&text, "\n%s\nThe standard library of Go has the licence of golang.org/x/sys.\n", strings.Repeat("-", 72))
-	path := filepath.Join(b.scratch, "notices-"+arch)
+	path := filepath.Join(b.scratch, "notices-"+system+"-"+arch)
 	return path, os.WriteFile(path, text.Bytes(), 0o644)
 }
 
