@@ -54,6 +54,9 @@ func whenClockShows(wall, after time.Time) time.Time {
 	for at := wall.Add(-widest).In(after.Location()); ; {
 		_, offset := at.Zone()
 		start, end := at.ZoneBounds()
+		if !end.IsZero() && !end.After(at) { // where a zone goes by a rule, Go ends leap years a day early
+			end = end.Add(24 * time.Hour)
+		}
 		found := wall.Add(-time.Duration(offset) * time.Second).In(after.Location())
 		if found.Before(start) {
 			found = start.In(after.Location())

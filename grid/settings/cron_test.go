@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	_ "time/tzdata" // Windows has no zones by these names
 
 	"github.com/adhocore/gronx"
 	"pgregory.net/rapid"
@@ -34,6 +35,7 @@ func TestCronWhenClocksAreSet(t *testing.T) {
 		{"Europe/Berlin", "*/10 * * * *", "2026-10-25 02:00 +0100", "2026-10-25 02:10 +0100"},
 		{"Australia/Lord_Howe", "15 2 * * *", "2025-10-04 02:15 +1030", "2025-10-05 02:30 +1100"}, // by half an hour
 		{"Pacific/Apia", "0 3 * * 5", "2011-12-23 03:00 -1000", "2011-12-31 00:00 +1400"},         // a day that never was
+		{"Europe/Berlin", "0 3 * * *", "2040-12-30 03:00 +0100", "2040-12-31 03:00 +0100"},        // the last day of a leap year
 		{"UTC", "0 0 29 2 *", "2096-02-29 00:00 +0000", "2104-02-29 00:00 +0000"},
 		{"Asia/Kolkata", "0 0 31 12 *", "2026-12-31 00:00 +0530", "2027-12-31 00:00 +0530"},
 	} {
