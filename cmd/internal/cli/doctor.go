@@ -187,7 +187,7 @@ func (d *doctor) checkSandbox(ctx context.Context) {
 	}
 	for _, l := range layers {
 		if l.Name != sandbox.LayerCgroup {
-			do := "a newer kernel, or fewer restrictions on this process; gotong sandbox test shows what difference it makes"
+			do := onLinux("a newer kernel, or fewer restrictions on this process; ") + "gotong sandbox test shows what difference it makes"
 			if strings.Contains(l.Why, sandbox.StaticBuild) {
 				do = sandbox.StaticBuild
 			}
@@ -197,11 +197,16 @@ func (d *doctor) checkSandbox(ctx context.Context) {
 	_, err = native.Probe(ctx, launcher)
 	wanted := len(d.cfg.Donate.Native) > 0 && d.cfg.Donate.Native[0] != "none"
 	found := "bubblewrap works; donate.native: " + strings.Join(d.cfg.Donate.Native, ", ")
-	do := "keep donate.native at none"
-	if runtime.GOOS == "linux" {
-		do = "install bubblewrap (apt install bubblewrap), or " + do
-	}
+	do := onLinux("install bubblewrap (apt install bubblewrap), or ") + "keep donate.native at none"
 	d.addCheck(finding{name: "native commands", required: wanted && gives, why: found, do: do}, err)
+}
+
+// onLinux returns advice that is of use only on Linux, and elsewhere nothing.
+func onLinux(advice string) string {
+	if runtime.GOOS != "linux" {
+		return ""
+	}
+	return advice
 }
 
 func layerWords(l sandbox.Layer) string {
@@ -231,7 +236,7 @@ func (d *doctor) checkSensors() {
 		input.why = "not needed (donate.idle: 0s)"
 	}
 	d.addFinding(input)
-	power := finding{name: "power supply", ok: f.Power.Known, why: f.Power.Detail, do: "make " + d.cfg.Donate.SysfsRoot + "/class/power_supply readable, or set donate.battery"}
+	power := finding{name: "power supply", ok: f.Power.Known, why: f.Power.Detail, do: onLinux("make "+d.cfg.Donate.SysfsRoot+"/class/power_supply readable, or ") + "set donate.battery"}
 	if power.why == "" {
 		power.why = "not on battery"
 		if !power.ok {
@@ -239,7 +244,7 @@ func (d *doctor) checkSensors() {
 		}
 	}
 	d.addFinding(power)
-	d.addFinding(finding{name: "load and memory", ok: f.Memory.Known, why: map[bool]string{true: "known", false: "unknown"}[f.Memory.Known], do: "make /proc readable"})
+	d.addFinding(finding{name: "load and memory", ok: f.Memory.Known, why: map[bool]string{true: "known", false: "unknown"}[f.Memory.Known], do: onLinux("make /proc readable")})
 }
 
 // printFindings shows the findings and fails if a required one is not ok.
