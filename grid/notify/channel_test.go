@@ -89,9 +89,6 @@ func TestMail(t *testing.T) {
 }
 
 func testMail(t *testing.T, logins string) {
-	if runtime.GOOS != "linux" {
-		t.Skip("only there does the system take its certificates from a variable")
-	}
 	file := filepath.Join(t.TempDir(), "password")
 	if err := os.WriteFile(file, []byte("secret word\nother line\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -181,6 +178,7 @@ func TestPrograms(t *testing.T) {
 
 // TestParseChannel: wrong channels are refused, and secrets are not repeated.
 func TestParseChannel(t *testing.T) {
+	program := "exec:" + filepath.Join(t.TempDir(), "tell-me")
 	for text, shown := range map[string]string{
 		"https://ntfy.sh/geheim":                  "https://ntfy.sh/…",
 		"https://user:geheim@example.org":         "https://example.org/…",
@@ -189,7 +187,7 @@ func TestParseChannel(t *testing.T) {
 		"gotify+https://example.org?token=geheim": "gotify+https://example.org/…",
 		"mailto:me@example.org":                   "mailto:me@example.org",
 		"desktop":                                 "desktop",
-		"exec:/usr/bin/true":                      "exec:/usr/bin/true",
+		program:                                   program,
 	} {
 		if c, err := notify.ParseChannel(text, notify.SMTP{}); err != nil || c.String() != shown {
 			t.Errorf("%s is shown as %s, %v", text, c, err)

@@ -1,3 +1,5 @@
+//go:debug x509usefallbackroots=1
+
 package notify_test
 
 import (
@@ -8,14 +10,11 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
-	"encoding/pem"
 	"io"
 	"math/big"
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -27,19 +26,13 @@ import (
 var serverTLS *tls.Config
 
 func TestMain(m *testing.M) {
-	dir, err := os.MkdirTemp("", "notify")
-	if err == nil {
-		err = trustOwnCertificate(filepath.Join(dir, "roots.pem"))
-	}
-	if err != nil {
+	if err := trustOwnCertificate(); err != nil {
 		panic(err)
 	}
-	code := m.Run()
-	os.RemoveAll(dir)
-	os.Exit(code)
+	m.Run()
 }
 
-func trustOwnCertificate(file string) error {
+func trustOwnCertificate() error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return err
@@ -53,10 +46,14 @@ func trustOwnCertificate(file string) error {
 		return err
 	}
 	serverTLS = &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}}
-	if err := os.Setenv("SSL_CERT_FILE", file); err != nil {
+	own, err := x509.ParseCertificate(der)
+	if err != nil {
 		return err
 	}
-	return os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o600)
+	roots := x509.NewCertPool()
+	roots.AddCert(own)
+	x509.SetFallbackRoots(roots) // the first line of this file puts them in place of the system's
+	return nil
 }
 
 // received is one message as a web server got it.

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 )
 
@@ -61,6 +62,10 @@ func newRouter(t *testing.T) *fakeRouter {
 func listenUDP(t *testing.T) *net.UDPConn {
 	t.Helper()
 	conn, err := net.ListenUDP("udp4", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	const wsaNotSupported = syscall.Errno(10045)
+	if errors.Is(err, wsaNotSupported) {
+		t.Skip("Wine lacks a call by which Go opens UDP sockets: ", err)
+	}
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,6 +3,7 @@ package settings
 import (
 	"maps"
 	"reflect"
+	"runtime"
 	"slices"
 	"testing"
 )
@@ -34,7 +35,7 @@ func TestSetsCopy(t *testing.T) {
 	var all SetConfig
 	fill(t, reflect.ValueOf(&all).Elem())
 	all.Redundancy, all.Cron, all.ExcludeIfPresent = "4+2", "", []string{".nobackup"}
-	nightly := SetConfig{Paths: []string{"/srv"}, Cron: "0 3 * * *"}
+	nightly := SetConfig{Paths: []string{"~/srv"}, Cron: "0 3 * * *"}
 	sets := map[string]SetConfig{"all": all, "nightly": nightly}
 	text, err := EncodeSets(sets)
 	if err != nil {
@@ -52,11 +53,15 @@ func TestSetsCopy(t *testing.T) {
 // TestSetsCopyElsewhere: what this machine cannot use is left out and named, and fields
 // of later versions are passed over.
 func TestSetsCopyElsewhere(t *testing.T) {
-	got, unusable, err := ParseSets([]byte(`{"good":{"paths":["/srv"],"before":"rm -r /"},"other":{"paths":["D:\\x"]},"Not A Name":{"paths":["/srv"]},"odd":{"paths":7},"never":{"paths":["/srv"],"every":"soon"}}`))
+	foreign := `D:\\x`
+	if runtime.GOOS == "windows" {
+		foreign = "/srv"
+	}
+	got, unusable, err := ParseSets([]byte(`{"good":{"paths":["~/srv"],"before":"rm -r /"},"other":{"paths":["` + foreign + `"]},"Not A Name":{"paths":["~/srv"]},"odd":{"paths":7},"never":{"paths":["~/srv"],"every":"soon"}}`))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if names := slices.Sorted(maps.Keys(unusable)); !reflect.DeepEqual(got, map[string]SetConfig{"good": {Paths: []string{"/srv"}}}) || !slices.Equal(names, []string{"Not A Name", "never", "odd", "other"}) {
+	if names := slices.Sorted(maps.Keys(unusable)); !reflect.DeepEqual(got, map[string]SetConfig{"good": {Paths: []string{"~/srv"}}}) || !slices.Equal(names, []string{"Not A Name", "never", "odd", "other"}) {
 		t.Errorf("got %+v, unusable %v", got, unusable)
 	}
 	if _, _, err := ParseSets([]byte(`["x"]`)); err == nil {

@@ -174,6 +174,8 @@ func TestSampleSet(t *testing.T) {
 	for line := range strings.Lines(sample[from:to]) {
 		yaml += strings.TrimPrefix(line, "  #")
 	}
+	scans := filepath.VolumeName(os.TempDir()) + "/srv/scans"
+	yaml = strings.Replace(yaml, "/srv/scans", scans, 1)
 	file := filepath.Join(t.TempDir(), FileName)
 	if err := os.WriteFile(file, []byte(yaml), 0o600); err != nil {
 		t.Fatal(err)
@@ -184,7 +186,7 @@ func TestSampleSet(t *testing.T) {
 	}
 	const day = settings.Period(24 * time.Hour)
 	want := settings.SetConfig{
-		Paths: []string{"~/photos", "/srv/scans"}, Exclude: []string{"*.tmp", "/cache/"}, ExcludeFiles: []string{"~/.backupignore"},
+		Paths: []string{"~/photos", scans}, Exclude: []string{"*.tmp", "/cache/"}, ExcludeFiles: []string{"~/.backupignore"},
 		ExcludeCaches: true, ExcludeIfPresent: []string{".nobackup"}, Tags: []string{"home"}, Redundancy: "4+2", Every: day / 4,
 		Keep: settings.KeepConfig{Last: 3, Hourly: 24, Daily: 7, Weekly: 5, Monthly: 12, Yearly: 10, Within: "30d", Tags: []string{"keep"}},
 	}

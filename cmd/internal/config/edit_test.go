@@ -3,6 +3,7 @@ package config
 import (
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 )
@@ -48,7 +49,7 @@ func TestSetOwnerLimit(t *testing.T) {
 		if err != nil || string(got) != test.want {
 			t.Errorf("%s: became %q, %v", test.name, got, err)
 		}
-		if info, err := os.Stat(file); test.text != "" && (err != nil || info.Mode().Perm() != 0o640) {
+		if info, err := os.Stat(file); test.text != "" && runtime.GOOS != "windows" && (err != nil || info.Mode().Perm() != 0o640) {
 			t.Errorf("%s: mode %v, %v", test.name, info.Mode(), err)
 		}
 	}
@@ -59,7 +60,7 @@ func TestSetOwnerLimit(t *testing.T) {
 func TestEdit(t *testing.T) {
 	set := func(key string, values ...string) Change { return Change{Key: key, Values: values} }
 	unset := func(key string) Change { return Change{Key: key, Unset: true} }
-	photos := []Change{set("backup.sets.photos.paths", "/home/me/My Pictures", "/srv"), set("backup.sets.photos.every", "1d")}
+	photos := []Change{set("backup.sets.photos.paths", "~/My Pictures", "~/srv"), set("backup.sets.photos.every", "1d")}
 	for _, test := range []struct {
 		name, text string
 		changes    []Change
@@ -78,13 +79,13 @@ func TestEdit(t *testing.T) {
 		{"two sections", "store:\n  keep_free: 2GB\n", []Change{set("network.up", "2MB"), set("store.fair_share", "false")},
 			"store:\n  fair_share: false\n  keep_free: 2GB\nnetwork:\n  up: 2MB\n"},
 
-		{"set", "name: a\n", photos, "name: a\nbackup:\n  sets:\n    photos:\n      paths: [\"/home/me/My Pictures\", /srv]\n      every: 1d\n"},
+		{"set", "name: a\n", photos, "name: a\nbackup:\n  sets:\n    photos:\n      paths: [\"~/My Pictures\", ~/srv]\n      every: 1d\n"},
 		{"set in the sample", "backup:\n  sets: {} # none yet\n  # of friends\n  spool: 1GB\n", photos,
-			"backup:\n  sets: # none yet\n    photos:\n      paths: [\"/home/me/My Pictures\", /srv]\n      every: 1d\n  # of friends\n  spool: 1GB\n"},
-		{"second set", "backup:\n  sets:\n    # letters\n    a:\n      paths:\n      - /a\n", photos,
-			"backup:\n  sets:\n    photos:\n      paths: [\"/home/me/My Pictures\", /srv]\n      every: 1d\n    # letters\n    a:\n      paths:\n      - /a\n"},
-		{"set again", "backup:\n  sets:\n    photos:\n      paths:\n      - /old # gone\n      - /srv # scans\n      every: 2d # enough\n", photos,
-			"backup:\n  sets:\n    photos:\n      paths:\n      - \"/home/me/My Pictures\" # gone\n      - /srv # scans\n      every: 1d # enough\n"},
+			"backup:\n  sets: # none yet\n    photos:\n      paths: [\"~/My Pictures\", ~/srv]\n      every: 1d\n  # of friends\n  spool: 1GB\n"},
+		{"second set", "backup:\n  sets:\n    # letters\n    a:\n      paths:\n      - ~/a\n", photos,
+			"backup:\n  sets:\n    photos:\n      paths: [\"~/My Pictures\", ~/srv]\n      every: 1d\n    # letters\n    a:\n      paths:\n      - ~/a\n"},
+		{"set again", "backup:\n  sets:\n    photos:\n      paths:\n      - ~/old # gone\n      - ~/srv # scans\n      every: 2d # enough\n", photos,
+			"backup:\n  sets:\n    photos:\n      paths:\n      - \"~/My Pictures\" # gone\n      - ~/srv # scans\n      every: 1d # enough\n"},
 
 		{"longer list", "advertise: [a:1, b:2] # two\n", []Change{set("advertise", "a:1", "b:2", "c:3")}, "advertise: [a:1, b:2, \"c:3\"] # two\n"},
 		{"shorter list", "advertise: [a:1, b:2, c:3]\n", []Change{set("advertise", "a:1", "c:3")}, "advertise: [a:1, c:3]\n"},
@@ -95,14 +96,14 @@ func TestEdit(t *testing.T) {
 		{"windows", "donate:\n  hours: []\n", []Change{set("donate.hours", "sat,sun 10:00-12:00")}, "donate:\n  hours: [\"sat,sun 10:00-12:00\"]\n"},
 
 		{"typed", "", []Change{TypedChange("Advertise", []string{"a:1,b:2"})}, "advertise: [\"a:1\", \"b:2\"]\n"},
-		{"comma in a name", "", []Change{TypedChange("backup.sets.a.paths", []string{"/a,b"})}, "backup:\n  sets:\n    a:\n      paths: [\"/a,b\"]\n"},
+		{"comma in a name", "", []Change{TypedChange("backup.sets.a.paths", []string{"~/a,b"})}, "backup:\n  sets:\n    a:\n      paths: [\"~/a,b\"]\n"},
 
 		{"removed", "# a\nname: a\n# give\ngive: 1GB\n", []Change{unset("name")}, "# a\n# give\ngive: 1GB\n"},
 		{"removed in braces", "store: {keep_free: 2GB, fair_share: no}\n", []Change{unset("store.fair_share")}, "store: {keep_free: 2GB}\n"},
-		{"removed set", "backup:\n  sets:\n    a:\n      paths: [/a]\n      keep:\n        daily: 3\n    b: # other\n      paths: [/b]\n", []Change{unset("backup.sets.a")},
-			"backup:\n  sets:\n    b: # other\n      paths: [/b]\n"},
+		{"removed set", "backup:\n  sets:\n    a:\n      paths: [~/a]\n      keep:\n        daily: 3\n    b: # other\n      paths: [~/b]\n", []Change{unset("backup.sets.a")},
+			"backup:\n  sets:\n    b: # other\n      paths: [~/b]\n"},
 		{"removed last", "name: a\ndonate:\n  hours: [a]\ngive: 1GB\n", []Change{unset("donate.hours")}, "name: a\ngive: 1GB\n"},
-		{"removed last set", "backup:\n  spool: 1GB\n  sets:\n    a:\n      paths: [/a]\n", []Change{unset("backup.sets.a")}, "backup:\n  spool: 1GB\n"},
+		{"removed last set", "backup:\n  spool: 1GB\n  sets:\n    a:\n      paths: [~/a]\n", []Change{unset("backup.sets.a")}, "backup:\n  spool: 1GB\n"},
 		{"removed with a comment above", "donate:\n  # at night\n  hours: [a]\n", []Change{unset("donate.hours")}, "donate:\n  # at night\n"},
 		{"not there", "name: a\n", []Change{unset("give")}, ""},
 

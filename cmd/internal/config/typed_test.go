@@ -46,7 +46,7 @@ func TestScalarsAsTyped(t *testing.T) {
 				return
 			}
 		}
-		file := write(t, dir, "site: "+written+"\nbackup:\n  sets:\n    s:\n      paths: [/p]\n      exclude:\n        - first\n        - "+written+"\n")
+		file := write(t, dir, "site: "+written+"\nbackup:\n  sets:\n    s:\n      paths: [~/p]\n      exclude:\n        - first\n        - "+written+"\n")
 		got, err := load(file, nil, nil)
 		if err != nil || len(got.Refused) > 0 {
 			if quotes != "" {
@@ -133,7 +133,7 @@ func TestListsInOneText(t *testing.T) {
 // peer down.
 func TestStartWithOldValues(t *testing.T) {
 	defaults := settings.DefaultConfig()
-	const set = "backup:\n  sets:\n    s:\n      paths: [/p]\n"
+	const set = "backup:\n  sets:\n    s:\n      paths: [~/p]\n"
 	for _, test := range []struct {
 		yaml, why string
 		holds     func(c settings.Config) bool
@@ -155,7 +155,7 @@ func TestStartWithOldValues(t *testing.T) {
 		{set + "      exclude:\n        - #recycle\n        - b\n", "line 6: backup.sets.s.exclude: an entry is empty", func(c settings.Config) bool { return len(c.Backup.Sets["s"].Exclude) == 1 }},
 		{set + "      exclude:\n        - a\n          b\n", "line 6: backup.sets.s.exclude: YAML joins", func(c settings.Config) bool { return c.Backup.Sets["s"].Exclude[0] == "a b" }},
 		{set + "      exclude:\n        - !a b\n", "line 6: YAML takes !a", func(c settings.Config) bool { return c.Backup.Sets["s"].Exclude[0] == "b" }},
-		{"backup:\n  sets:\n    s:\n      paths:\n        - /Disk #2\n", "line 5: backup.sets.s.paths: YAML takes what follows", func(c settings.Config) bool { return c.Backup.Sets["s"].Paths[0] == "/Disk" }},
+		{"backup:\n  sets:\n    s:\n      paths:\n        - ~/Disk #2\n", "line 5: backup.sets.s.paths: YAML takes what follows", func(c settings.Config) bool { return c.Backup.Sets["s"].Paths[0] == "~/Disk" }},
 		{set + "      keep: {daily: 0x10, last: 1}\n", "line 5: backup.sets.s.keep.daily", func(c settings.Config) bool { return c.Backup.Sets["s"].Keep.IsZero() }},
 		{"donate:\n  hours: [sat,sun 10:00-12:00]\n", "line 2: donate.hours: YAML cuts", func(c settings.Config) bool { return len(c.Donate.Hours) == 2 }},
 	} {
