@@ -14,6 +14,7 @@ import (
 
 	"gotong/cmd/internal/config"
 	"gotong/grid/disk"
+	"gotong/grid/home"
 	"gotong/grid/settings"
 	"gotong/tasks/native"
 	"gotong/tasks/rules"
@@ -109,19 +110,14 @@ func (d *doctor) checkMachine(ctx context.Context) {
 }
 
 func (d *doctor) checkHome() {
-	info, err := os.Stat(d.app.home)
-	if err != nil {
-		d.requireOK("home", fmt.Errorf("there is no peer in %s", d.app.home), "", "gotong init, or gotong join")
-		return
-	}
-	mode, do := info.Mode().Perm(), "chmod 700 "+d.app.home
+	others, err := home.AccessOf(d.app.home)
 	switch {
-	case runtime.GOOS == "windows":
-		d.requireOK("home", nil, d.app.home, "")
-	case mode&0o022 != 0:
-		d.requireOK("home", fmt.Errorf("other users can write to %s (mode %04o)", d.app.home, mode), "", do)
-	case mode&0o055 != 0: // its files are protected by their own modes
-		d.wantOK("home", fmt.Errorf("other users can look into %s (mode %04o)", d.app.home, mode), "", do)
+	case err != nil:
+		d.requireOK("home", fmt.Errorf("there is no peer in %s", d.app.home), "", "gotong init, or gotong join")
+	case others.Write:
+		d.requireOK("home", fmt.Errorf("other users can write to %s (%s)", d.app.home, others.Why), "", others.Mend)
+	case others.Read: // the keys in it have their own protection
+		d.wantOK("home", fmt.Errorf("other users can look into %s (%s)", d.app.home, others.Why), "", others.Mend)
 	default:
 		d.requireOK("home", nil, "only you can open "+d.app.home, "")
 	}
@@ -168,7 +164,9 @@ func (d *doctor) checkSandbox(ctx context.Context) {
 	if options.Cgroup, noCgroup = sandbox.FindCgroup(); noCgroup != nil {
 		options.NoCgroup = noCgroup.Error()
 	}
-	d.wantOK("cgroup", noCgroup, "delegated: "+options.Cgroup, "run the peer as a service, which has a cgroup of its own: gotong service install")
+	if runtime.GOOS == "linux" {
+		d.wantOK("cgroup", noCgroup, "delegated: "+options.Cgroup, "run the peer as a service, which has a cgroup of its own: gotong service install")
+	}
 	options.Cgroup = "" // only the peer may use it
 	gives := d.cfg.Slots > 0
 	launcher, err := sandbox.OpenLauncher(options)
@@ -189,7 +187,7 @@ func (d *doctor) checkSandbox(ctx context.Context) {
 	}
 	for _, l := range layers {
 		if l.Name != sandbox.LayerCgroup {
-			do := "a newer kernel, or fewer restrictions on this process; gotong sandbox test shows what difference it makes"
+			do := onLinux("a newer kernel, or fewer restrictions on this process; ") + "gotong sandbox test shows what difference it makes"
 			if strings.Contains(l.Why, sandbox.StaticBuild) {
 				do = sandbox.StaticBuild
 			}
@@ -199,7 +197,16 @@ func (d *doctor) checkSandbox(ctx context.Context) {
 	_, err = native.Probe(ctx, launcher)
 	wanted := len(d.cfg.Donate.Native) > 0 && d.cfg.Donate.Native[0] != "none"
 	found := "bubblewrap works; donate.native: " + strings.Join(d.cfg.Donate.Native, ", ")
-	d.addCheck(finding{name: "native commands", required: wanted && gives, why: found, do: "install bubblewrap (apt install bubblewrap), or keep donate.native at none"}, err)
+	do := onLinux("install bubblewrap (apt install bubblewrap), or ") + "keep donate.native at none"
+	d.addCheck(finding{name: "native commands", required: wanted && gives, why: found, do: do}, err)
+}
+
+// onLinux returns advice that is of use only on Linux, and elsewhere nothing.
+func onLinux(advice string) string {
+	if runtime.GOOS != "linux" {
+		return ""
+	}
+	return advice
 }
 
 func layerWords(l sandbox.Layer) string {
@@ -229,7 +236,7 @@ func (d *doctor) checkSensors() {
 		input.why = "not needed (donate.idle: 0s)"
 	}
 	d.addFinding(input)
-	power := finding{name: "power supply", ok: f.Power.Known, why: f.Power.Detail, do: "make " + d.cfg.Donate.SysfsRoot + "/class/power_supply readable, or set donate.battery"}
+	power := finding{name: "power supply", ok: f.Power.Known, why: f.Power.Detail, do: onLinux("make "+d.cfg.Donate.SysfsRoot+"/class/power_supply readable, or ") + "set donate.battery"}
 	if power.why == "" {
 		power.why = "not on battery"
 		if !power.ok {
@@ -237,7 +244,7 @@ func (d *doctor) checkSensors() {
 		}
 	}
 	d.addFinding(power)
-	d.addFinding(finding{name: "load and memory", ok: f.Memory.Known, why: map[bool]string{true: "known", false: "unknown"}[f.Memory.Known], do: "make /proc readable"})
+	d.addFinding(finding{name: "load and memory", ok: f.Memory.Known, why: map[bool]string{true: "known", false: "unknown"}[f.Memory.Known], do: onLinux("make /proc readable")})
 }
 
 // printFindings shows the findings and fails if a required one is not ok.
