@@ -11,11 +11,14 @@ import (
 // readTime: there are no terminals below /dev to look at, or they keep no time.
 func readTime(string) (time.Time, bool) { return time.Time{}, false }
 
-// openSource: only a file tells of the user here.
+// openSource returns the source of a name, and what ends it.
 func openSource(name string, _ SensorsConfig) (source, func()) {
-	if ownSource(name) {
+	switch {
+	case name == SourceAuto:
+		return systemSource(), func() {}
+	case ownSource(name):
 		return func() (inputTime, error) {
-			return inputTime{}, fmt.Errorf("on %s the last input is not known: let donate.idle_source be a file that something touches, or donate.idle 0s", runtime.GOOS)
+			return inputTime{}, fmt.Errorf("donate.idle_source %s is for Linux, this is %s: set it to auto", name, runtime.GOOS)
 		}, func() {}
 	}
 	return fileSource(name), func() {}

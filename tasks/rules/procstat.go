@@ -7,10 +7,10 @@ import (
 	"strings"
 )
 
-// process is what one line of /proc/PID/stat says.
+// process is what one line of /proc/PID/stat says. Other systems fill in what they know.
 type process struct {
 	pid, parent int
-	name        string // at most 15 bytes
+	name        string // at most 15 bytes on Linux
 	own         uint64 // ticks of CPU that it used itself
 	children    uint64 // ticks of its children that ended and that it waited for
 	nice        int

@@ -24,6 +24,9 @@ type Sensors struct {
 	inputs    inputs
 	close     func()
 	processes *processes
+
+	last   Facts
+	lastAt time.Time
 }
 
 // OpenSensors returns the sensors of this machine. The caller closes them. What
@@ -32,7 +35,7 @@ func OpenSensors(cfg SensorsConfig) *Sensors {
 	cfg.Source = cmp.Or(cfg.Source, SourceAuto)
 	cfg.Sys, cfg.Proc, cfg.Dev = cmp.Or(cfg.Sys, "/sys"), cmp.Or(cfg.Proc, "/proc"), cmp.Or(cfg.Dev, "/dev")
 	cfg.ProcessID = cmp.Or(cfg.ProcessID, os.Getpid())
-	s := &Sensors{cfg: cfg, processes: newProcesses(cfg.Proc, cfg.ProcessID)}
+	s := &Sensors{cfg: cfg, processes: newProcesses(systemProcesses(cfg), cfg.ProcessID)}
 	s.inputs.ask, s.close = openSource(cfg.Source, cfg)
 	return s
 }
@@ -45,10 +48,20 @@ func (s *Sensors) SetRules(r Rules) { s.cfg.Rules = r }
 
 // Read looks at the machine; guests says whether any guest may be there.
 func (s *Sensors) Read(now time.Time, guests bool) Facts {
-	f := Facts{Input: s.inputs.readInput(now), Power: s.power()}
+	if !guests && now.Sub(s.lastAt).Abs() < restWithoutGuests {
+		return s.last
+	}
+	f := Facts{Input: s.inputs.readInput(now), Power: s.power(), Memory: s.memory()}
 	if free, err := s.cfg.DiskFree(s.cfg.Dir); err == nil {
 		f.Disk = Disk{Known: true, Free: free}
 	}
-	s.addMachineFacts(&f, now, guests)
+	found, err := s.processes.readProcesses(now, quietLoad(s.cfg.Rules), guests, s.cfg.Rules.Exclusive)
+	if err != nil {
+		f.Blind = err.Error()
+	}
+	f.Load, f.Memory.Guests, f.Exclusive = found.load, found.guests, found.exclusive
+	if f.Load.Known { // it takes two looks
+		s.last, s.lastAt = f, now
+	}
 	return f
 }

@@ -3,20 +3,18 @@ package rules
 import (
 	"os"
 	"path/filepath"
-	"time"
 )
+
+// restWithoutGuests is how long facts are used again. A look costs little here.
+const restWithoutGuests = 0
+
+func systemProcesses(cfg SensorsConfig) processTable { return procfs{cfg.Proc} }
 
 func (s *Sensors) power() Power { return readPower(s.cfg.Sys) }
 
-// addMachineFacts adds what procfs says.
-func (s *Sensors) addMachineFacts(f *Facts, now time.Time, guests bool) {
+func (s *Sensors) memory() (m Memory) {
 	if text, err := os.ReadFile(filepath.Join(s.cfg.Proc, "meminfo")); err == nil {
-		f.Memory, _ = parseMemory(text) // not known then
+		m, _ = parseMemory(text) // not known then
 	}
-	found, err := s.processes.readProcesses(now, quietLoad(s.cfg.Rules), guests, s.cfg.Rules.Exclusive)
-	if err != nil {
-		f.Blind = err.Error()
-		return
-	}
-	f.Load, f.Memory.Guests, f.Exclusive = found.load, found.guests, found.exclusive
+	return m
 }

@@ -1,17 +1,24 @@
-//go:build !linux
+//go:build !linux && !windows && !darwin
 
 package rules
 
 import (
+	"fmt"
 	"runtime"
-	"time"
 )
 
-func (s *Sensors) power() Power {
-	return Power{Detail: "unknown on " + runtime.GOOS}
-}
+// restWithoutGuests is how long facts are used again. A look costs little here.
+const restWithoutGuests = 0
 
-// addMachineFacts: other programs and the memory are not looked at here.
-func (s *Sensors) addMachineFacts(f *Facts, _ time.Time, _ bool) {
-	f.Blind = "not known on " + runtime.GOOS
+// systemProcesses finds processes only where a procfs like that of Linux is mounted.
+func systemProcesses(cfg SensorsConfig) processTable { return procfs{cfg.Proc} }
+
+func (s *Sensors) power() Power { return Power{Detail: "unknown on " + runtime.GOOS} }
+
+func (s *Sensors) memory() Memory { return Memory{} }
+
+func systemSource() source {
+	return func() (inputTime, error) {
+		return inputTime{}, fmt.Errorf("on %s the last input is not known: let donate.idle_source be a file that something touches, or donate.idle 0s", runtime.GOOS)
+	}
 }

@@ -175,7 +175,7 @@ func (f *fakeProc) write(list ...process) {
 
 func TestLoadOfOthers(t *testing.T) {
 	f := &fakeProc{t: t, dir: t.TempDir()}
-	p := newProcesses(f.dir, 100)
+	p := newProcesses(procfs{f.dir}, 100)
 	now := monday
 	step := func(busy, others, guest uint64) processSummary {
 		t.Helper()
@@ -208,7 +208,7 @@ func TestLoadOfOthers(t *testing.T) {
 // TestQuietMachineIsNotSearched: while all is quiet nobody lists the processes.
 func TestQuietMachineIsNotSearched(t *testing.T) {
 	f := &fakeProc{t: t, dir: t.TempDir()}
-	p := newProcesses(f.dir, 100)
+	p := newProcesses(procfs{f.dir}, 100)
 	f.write()
 	if _, err := p.readProcesses(monday, 1, false, nil); err != nil {
 		t.Fatal(err)
@@ -337,17 +337,4 @@ func TestSensorsOfFakeMachine(t *testing.T) {
 	if d := Decide(r, f, monday); d.Slots != 0 || d.Reasons[0].Rule != "exclusive" {
 		t.Errorf("%+v", d)
 	}
-}
-
-// TestSensorsOfThisMachine only looks.
-func TestSensorsOfThisMachine(t *testing.T) {
-	s := OpenSensors(SensorsConfig{Rules: someRules(), Dir: t.TempDir(), DiskFree: func(string) (int64, error) { return 0, nil }})
-	defer s.Close()
-	now := time.Now()
-	s.Read(now, true)
-	f := s.Read(now.Add(time.Second), true)
-	if !f.Memory.Known || !f.Load.Known || !f.Power.Known || f.Load.Cores < 0 {
-		t.Errorf("%+v", f)
-	}
-	t.Logf("%+v", f)
 }

@@ -3,12 +3,13 @@ package rules
 import (
 	"testing"
 	"time"
+	_ "time/tzdata" // Windows has no zone files
 )
 
 func TestWindow(t *testing.T) {
 	berlin, err := time.LoadLocation("Europe/Berlin")
 	if err != nil {
-		t.Skip("no time zones on this machine")
+		t.Fatal(err)
 	}
 	at := func(text string) time.Time {
 		got, err := time.ParseInLocation("2006-01-02 15:04", text, berlin)
