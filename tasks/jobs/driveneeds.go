@@ -107,6 +107,9 @@ func (r *stepRun) gatherFrom(need Need) error {
 		return nil
 	}
 	hash.Sum(r.common.stdin[:0])
+	if err := stdin.Close(); err != nil { // Windows renames no open file
+		return err
+	}
 	return os.Rename(stdin.Name(), r.stdinPath(r.common.stdin))
 }
 
