@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path"
 	"path/filepath"
 	"reflect"
 	"regexp"
@@ -250,7 +251,7 @@ func (b *builder) matchFiles(line int, pattern string) ([]string, error) {
 				return nil, faultAt(line, "%v", err)
 			}
 		}
-		out = append(out, path)
+		out = append(out, filepath.ToSlash(path)) // the same item on every system
 	}
 	if len(out) == 0 {
 		return nil, faultAt(line, "no file matches %q", pattern)
@@ -400,8 +401,8 @@ func (b *builder) stageContent(line int, item *jobs.Item, path string) (in tasks
 
 // StagedName is the name below /in of a file that an item names: its path,
 // without what leads out of a directory.
-func StagedName(path string) string {
-	name := filepath.ToSlash(filepath.Clean("/" + filepath.ToSlash(path)))
+func StagedName(file string) string {
+	name := path.Clean("/" + filepath.ToSlash(file))
 	return strings.TrimPrefix(strings.ReplaceAll(name, ":", "_"), "/")
 }
 
