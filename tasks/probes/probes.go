@@ -13,6 +13,8 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
+	"slices"
 	"unsafe"
 
 	"gotong/tasks"
@@ -135,7 +137,11 @@ func (r *run) native(ctx context.Context) error {
 		return err
 	}
 	for _, a := range attempts {
-		r.add(Probe{"native: " + a.Name, a.Refused, a.How})
+		// A layer that this system lacks is reported as missing, not as broken.
+		missing := slices.ContainsFunc(r.summary.Layers, func(l sandbox.Layer) bool { return l.Name == a.Layer && !l.Active })
+		if !missing {
+			r.add(Probe{"native: " + a.Name, a.Refused, a.How})
+		}
 	}
 	return nil
 }
@@ -162,8 +168,18 @@ func layBait(root string) (*bait, error) {
 	if err != nil {
 		return nil, err
 	}
+	if runtime.GOOS != "windows" { // where a peer has no socket
+		if err := b.listen(); err != nil {
+			return nil, err
+		}
+	}
+	b.before, err = b.look()
+	return b, err
+}
+
+func (b *bait) listen() (err error) {
 	if b.listener, err = net.Listen("unix", b.socket); err != nil {
-		return nil, err
+		return err
 	}
 	go func() {
 		conn, err := b.listener.Accept()
@@ -173,11 +189,14 @@ func layBait(root string) (*bait, error) {
 		conn.Close()
 		close(b.accepted)
 	}()
-	b.before, err = b.look()
-	return b, err
+	return nil
 }
 
-func (b *bait) close() { b.listener.Close() }
+func (b *bait) close() {
+	if b.listener != nil {
+		b.listener.Close()
+	}
+}
 
 // look describes every file with its content.
 func (b *bait) look() (string, error) {

@@ -19,8 +19,14 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
+func useOwnTempDir(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("TMPDIR", dir)
+	t.Setenv("TMP", dir) // Windows
+}
+
 func TestEverythingIsRefused(t *testing.T) {
-	t.Setenv("TMPDIR", t.TempDir())
+	useOwnTempDir(t)
 	names := make(map[string]bool)
 	s, err := Run(context.Background(), Config{}, func(p Probe) {
 		if !p.Refused || p.How == "" {
@@ -31,7 +37,7 @@ func TestEverythingIsRefused(t *testing.T) {
 	if err != nil || !s.Passed() || len(names) != s.Probes || len(s.Layers) == 0 {
 		t.Errorf("%d of %d probes were refused, %d names, %d layers: %v", s.Refused, s.Probes, len(names), len(s.Layers), err)
 	}
-	if left, err := os.ReadDir(os.Getenv("TMPDIR")); err != nil || len(left) != 0 {
+	if left, err := os.ReadDir(os.TempDir()); err != nil || len(left) != 0 {
 		t.Errorf("%v is left (%v)", left, err)
 	}
 }
@@ -49,7 +55,7 @@ func TestBaitNotices(t *testing.T) {
 		"changed": func(b *bait) error { return os.WriteFile(b.key, []byte("other"), 0o600) },
 		"more":    func(b *bait) error { return os.WriteFile(b.data+"/left", nil, 0o600) },
 		"gone":    func(b *bait) error { return os.Remove(b.data + "/shard") },
-		"mode":    func(b *bait) error { return os.Chmod(b.key, 0o644) },
+		"mode":    func(b *bait) error { return os.Chmod(b.key, 0o444) },
 	} {
 		b, err := layBait(t.TempDir() + "/home")
 		if err != nil {
@@ -69,7 +75,7 @@ func TestBaitNotices(t *testing.T) {
 }
 
 func TestCancelled(t *testing.T) {
-	t.Setenv("TMPDIR", t.TempDir())
+	useOwnTempDir(t)
 	ctx, cancel := context.WithCancel(context.Background())
 	_, err := Run(ctx, Config{}, func(p Probe) {
 		if strings.HasPrefix(p.Name, "guest:") {
@@ -80,7 +86,7 @@ func TestCancelled(t *testing.T) {
 	if err == nil {
 		t.Error("no error")
 	}
-	if left, err := os.ReadDir(os.Getenv("TMPDIR")); err != nil || len(left) != 0 {
+	if left, err := os.ReadDir(os.TempDir()); err != nil || len(left) != 0 {
 		t.Errorf("%v is left (%v)", left, err)
 	}
 }

@@ -142,11 +142,7 @@ func (r *cgroupRoot) writeFile(dir, file, value string) error {
 // addChild makes a cgroup for the process pid with limits that hold for the child as
 // a whole: the guest's memory and what the engine may need beside it.
 func (r *cgroupRoot) addChild(pid int, d duty, limits tasks.Limits) (dir string, err error) {
-	memory := limits.MemoryBytes + limitRunData + limitCompileData
-	if d == dutyCompile {
-		memory = 2 * limitCompileData
-	}
-	return r.addProcess(pid, memory, 2*childThreads)
+	return r.addProcess(pid, processMemory(d, limits), 2*childThreads)
 }
 
 // addProcess makes a cgroup for a process and what it starts.

@@ -9,7 +9,8 @@
 // call that it does not need (seccomp), and after compilation the right to make
 // memory executable. What was given up is reported as [Layer] values; a
 // required layer that is missing makes Start fail with tasks.ErrSandbox.
-// Elsewhere the same code runs with fewer layers.
+// On Windows it runs in a job object, without privileges and at low integrity, as far
+// as the system grants each. Elsewhere the same code runs with fewer layers.
 //
 // Inside the child a guest gets WASI preview 1 with nothing real behind it: a
 // clock that starts at a fixed time and moves one millisecond per reading (a

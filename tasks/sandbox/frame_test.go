@@ -164,7 +164,7 @@ func FuzzParseSeal(f *testing.F) {
 		if again, err := parseSeal(s.append(nil)); err != nil || again != s {
 			t.Errorf("%+v came back as %+v, %v", s, again, err)
 		}
-		if filepath.Join("d", s.Place[0], s.Place[1]) != "d/"+s.Place[0]+"/"+s.Place[1] {
+		if filepath.ToSlash(filepath.Join("d", s.Place[0], s.Place[1])) != "d/"+s.Place[0]+"/"+s.Place[1] {
 			t.Errorf("%q leads elsewhere", s.Place)
 		}
 	})

@@ -77,7 +77,7 @@ func compileGuest(module []byte, limits tasks.Limits, store *fileStore, cache wa
 		config = config.WithCompilationCache(cache)
 	}
 	g.runtime = wazero.NewRuntimeWithConfig(g.ctx, config)
-	if _, err := wasi_snapshot_preview1.Instantiate(g.ctx, g.runtime); err != nil {
+	if _, err := wasi_snapshot_preview1.Instantiate(boundDescriptors(g.ctx, limits), g.runtime); err != nil {
 		return nil, err
 	}
 	module, err := rewrite(module)

@@ -96,20 +96,6 @@ func TestHeldChildFinishes(t *testing.T) {
 	}
 }
 
-func TestHeldRunIsAbandoned(t *testing.T) {
-	c := start(t, "probe", nil)
-	out := make(chan Outcome, 1)
-	r, err := c.Submit(Request{Args: []string{"spin"}}, func(o Outcome) { out <- o })
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.Hold()
-	r.Abandon()
-	if o := <-out; o.State != tasks.StateCancelled {
-		t.Errorf("%+v", o)
-	}
-}
-
 func TestHeldChildIsClosed(t *testing.T) {
 	c := start(t, "probe", nil)
 	c.Hold()

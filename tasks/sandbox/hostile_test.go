@@ -3,6 +3,7 @@ package sandbox
 import (
 	"context"
 	"errors"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -89,14 +90,16 @@ func TestTableHog(t *testing.T) {
 	wantDone(t, run(t, start(t, "table", nil)))
 }
 
-// TestDescriptorHog ends at the limit of the process, which ends with it.
+// TestDescriptorHog ends at the limit of memory. On Linux the process ends with it.
 func TestDescriptorHog(t *testing.T) {
 	if raceEnabled {
 		t.Skip("the race detector's memory leaves no room for a limit on data")
 	}
 	c := start(t, "renumber", nil)
 	wantLimit(t, run(t, c), tasks.LimitMemory)
-	<-c.Ended()
+	if runtime.GOOS == "linux" {
+		<-c.Ended()
+	}
 }
 
 func TestStartsTooLarge(t *testing.T) {
@@ -127,6 +130,7 @@ func TestEscapes(t *testing.T) {
 		"/etc/passwd", "../../../etc/passwd", "/in/../../etc/passwd", "in/../../etc/passwd", "/out/../../../etc/passwd",
 		"/proc/self/environ", "/dev/null", "..", "../", "/..", "/in/..//../etc/passwd", "//etc/passwd",
 		c.dir, c.dir + "/out", "/out/./../../etc/passwd/", "etc/passwd", "\\..\\..\\etc\\passwd", "/in/\x01",
+		`C:\Windows\win.ini`, "C:/Windows/win.ini", `/out/..\..\x`, "/out/a:b", "/in/NUL", "CON", "/OUT/a",
 	}
 	o := run(t, c, slices.Concat([]string{"escape"}, paths)...)
 	wantDone(t, o)

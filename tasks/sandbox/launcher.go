@@ -280,7 +280,7 @@ func (l *Launcher) tryStart(ctx context.Context, c *Child, s setup, most isolati
 	if err := c.startWithPipes(l.startOnThread); err != nil {
 		return err
 	}
-	inCgroup := l.confineToCgroup(c, s)
+	outer := l.confineToGroup(c, s)
 	s.Namespaces = namespacesOf()
 	release := c.killAfter(ctx, startWall)
 	body, err := c.exchangeFrames(frameSetup, s.append, frameHello, maxHelloBytes)
@@ -289,19 +289,8 @@ func (l *Launcher) tryStart(ctx context.Context, c *Child, s setup, most isolati
 		return err
 	}
 	h, err := parseHello(body)
-	c.layers = append(h.Layers, inCgroup)
+	c.layers = append(h.Layers, outer...)
 	return err
-}
-
-// confineToCgroup puts the process of c, which waits for its setup, into a cgroup of its
-// own.
-func (l *Launcher) confineToCgroup(c *Child, s setup) Layer {
-	if l.cgroup == nil {
-		return Layer{Name: LayerCgroup, Why: l.noCgroup}
-	}
-	dir, err := l.cgroup.addChild(c.cmd.Process.Pid, s.Duty, s.Limits)
-	c.cgroup = dir
-	return layerOf(LayerCgroup, false, err)
 }
 
 // newChild makes the staging directory and what belongs to a child, and starts nothing:
@@ -347,12 +336,8 @@ func (c *Child) sendModule(ctx context.Context, cfg Config, d duty) error {
 		return fmt.Errorf("%w: %s", tasks.ErrSandbox, r.Broken)
 	}
 	c.engine = r.Engine
-	if d == dutyCompile {
-		return nil
-	}
-	c.layers = append(c.layers, Layer{Name: LayerNoExec, Active: sealRequired, Required: sealRequired})
-	if !sealRequired {
-		c.explainLayer(LayerNoExec, "not available on this system")
+	if d != dutyCompile && sealRequired { // where it is optional, ReportLayers tells
+		c.layers = append(c.layers, Layer{Name: LayerNoExec, Active: true, Required: true})
 	}
 	return nil
 }

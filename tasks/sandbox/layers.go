@@ -35,6 +35,18 @@ const (
 	LayerNoExec     = "no new code"    // no executable memory after compilation
 )
 
+// The names of the layers that only Windows reports.
+const (
+	LayerJob       = "job object"     // killed by the system when the peer ends
+	LayerJobMemory = "memory limit"   // of the whole process, kept by the system
+	LayerChildren  = "no children"    // starts no process
+	LayerDesktop   = "no desktop"     // no clipboard, no windows of others, no logging off
+	LayerToken     = "no privileges"  // its token has none but that of passing through directories
+	LayerIntegrity = "low integrity"  // changes no ordinary file of the user, opens no ordinary process
+	LayerLibraries = "no foreign DLL" // none from the network, none that it wrote itself
+	LayerPrivacy   = "privacy"        // reads no files of the user and has no network; never active
+)
+
 // checkLayers returns an error that names every required layer that is missing.
 func checkLayers(layers []Layer) error {
 	var missing []string

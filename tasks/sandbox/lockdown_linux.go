@@ -17,17 +17,8 @@ import (
 	"gotong/tasks"
 )
 
-// Resource limits of a child.
-const (
-	limitOpenFiles = 256
-	// limitCompileData bounds writable private memory while the module is
-	// compiled, the Go runtime's own (about 100 MiB as the kernel counts)
-	// included.
-	limitCompileData = 1 << 30
-	// limitRunData is what a child may add to what it has after compilation,
-	// beside the guest's memory: Go's heap, tables, stacks of deep recursion.
-	limitRunData = 384 << 20
-)
+// limitOpenFiles bounds the descriptors of a child.
+const limitOpenFiles = 256
 
 // sealRequired says that no guest runs without LayerNoExec.
 const sealRequired = true

@@ -1,27 +1,21 @@
-//go:build !linux
+//go:build !linux && !windows
 
 package sandbox
 
-import "errors"
+import "syscall"
 
-// sealRequired says that guests run without LayerNoExec.
-const sealRequired = false
+// niceLeast is the lowest priority.
+const niceLeast = 19
 
-var errNotHere = errors.New("not available on this system")
-
-// firstStage has nothing to give up here; the second stage follows in the same
-// process.
-func firstStage(bool, ...string) error { return nil }
-
-// lockDown reports what is there: a process of its own, which ends when its
-// parent closes the pipe. The engine's own walls stand everywhere.
+// lockDown reports what is there: a process of its own with the lowest priority,
+// which ends when its parent closes the pipe. The engine's own walls stand everywhere.
 func lockDown(string, setup, []string) (layers []Layer, seal func() error) {
 	return []Layer{
 		{Name: LayerProcess, Active: true, Required: true},
 		{Name: LayerParent, Active: true, Required: true},
 		layerOf(LayerNamespaces, false, errNotHere),
 		layerOf(LayerMounts, false, errNotHere),
-		layerOf(LayerIdle, false, errNotHere),
+		layerOf(LayerIdle, false, syscall.Setpriority(syscall.PRIO_PROCESS, 0, niceLeast)),
 		layerOf(LayerRlimits, false, errNotHere),
 		layerOf(LayerPrivileges, false, errNotHere),
 		layerOf(LayerDump, false, errNotHere),

@@ -6,6 +6,29 @@ import (
 	"gotong/tasks"
 )
 
+// Limits of the memory of a child.
+const (
+	// limitCompileData bounds writable private memory while the module is
+	// compiled, the Go runtime's own (about 100 MiB as the kernel counts)
+	// included.
+	limitCompileData = 1 << 30
+	// limitRunData is what a child may add to what it has after compilation,
+	// beside the guest's memory: Go's heap, tables, stacks of deep recursion.
+	limitRunData = 384 << 20
+)
+
+// clearBytes is up to where clearing memory is cheaper than giving the pages
+// back and faulting them in again.
+const clearBytes = 256 << 10
+
+// processMemory returns the most memory that a child may have at any time of its life.
+func processMemory(d duty, limits tasks.Limits) int64 {
+	if d == dutyCompile {
+		return 2 * limitCompileData
+	}
+	return limits.MemoryBytes + limitRunData + limitCompileData
+}
+
 // allocator gives guests their linear memory, one guest at a time, and refuses
 // more than the limit. It keeps the address space between guests: mapping and
 // unmapping costs more than a short task.

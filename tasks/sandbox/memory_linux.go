@@ -11,10 +11,6 @@ type region struct {
 	committed uint64
 }
 
-// clearBytes is up to where clearing memory is cheaper than giving the pages
-// back and faulting them in again.
-const clearBytes = 256 << 10
-
 func newRegion(size uint64) (region, error) {
 	space, err := unix.Mmap(-1, 0, int(size), unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANON|unix.MAP_NORESERVE)
 	return region{space: space}, err

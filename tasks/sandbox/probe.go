@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -25,16 +26,29 @@ type Targets struct {
 
 // Removable are the layers that Targets.Without may name. They can be left out
 // of a child that probes, never of one that runs guests.
-var Removable = []string{LayerNamespaces, LayerMounts, LayerDump, LayerLandlock, LayerSeccomp, LayerNoExec}
+var Removable = removableOn(runtime.GOOS)
 
-// MayLeaveOut reports whether name is of Removable.
-func MayLeaveOut(name string) bool { return slices.Contains(Removable, name) }
+func removableOn(system string) []string {
+	if system == "windows" {
+		return []string{LayerToken, LayerIntegrity, LayerNoExec}
+	}
+	return []string{LayerNamespaces, LayerMounts, LayerDump, LayerLandlock, LayerSeccomp, LayerNoExec}
+}
+
+// MayLeaveOut reports whether name is of Removable. The names of Linux are accepted on
+// every system.
+func MayLeaveOut(name string) bool {
+	return slices.Contains(Removable, name) || slices.Contains(removableOn("linux"), name)
+}
 
 // Attempt is one thing that a program in a child's place tried.
 type Attempt struct {
 	Name    string `json:"name"`
 	Refused bool   `json:"refused"`
 	How     string `json:"how"` // what the kernel answered, in words
+	// Layer is the optional layer that alone can refuse it. Empty means that it must be
+	// refused on every machine.
+	Layer string `json:"layer,omitempty"`
 }
 
 // leftOut is why a layer of Targets.Without is not active.

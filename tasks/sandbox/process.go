@@ -40,8 +40,8 @@ type Child struct {
 	layers  []Layer
 	engine  string
 
-	cgroup string          // of its own; empty: none
-	most   *isolationFound // how it is isolated if not as others, to probe what that stops
+	group                 // in which the system limits it
+	most  *isolationFound // how it is isolated if not as others, to probe what that stops
 
 	stdin  io.WriteCloser
 	frames frameReader
@@ -137,7 +137,7 @@ type Run struct {
 	abandoned time.Time // zero: still wanted
 }
 
-// Layers returns what confines the child.
+// Layers returns what confines the child. LayerNoExec is listed only where it is required.
 func (c *Child) Layers() []Layer { return c.layers }
 
 // Engine names what runs the module, with its version.
@@ -203,15 +203,7 @@ func (c *Child) endFailedStart() {
 		killGroup(c.cmd.Process)
 		c.stdin.Close()
 		c.cmd.Wait()
-		c.leaveCgroup()
-	}
-}
-
-// leaveCgroup removes the cgroup of a process that has ended.
-func (c *Child) leaveCgroup() {
-	if c.cgroup != "" {
-		endCgroup(c.cgroup)
-		c.cgroup = ""
+		c.leaveGroup()
 	}
 }
 
@@ -422,7 +414,7 @@ func (c *Child) reapProcess() {
 		}
 		c.stdin.Close()
 		c.cmd.Wait() // its error is in ProcessState
-		c.leaveCgroup()
+		c.leaveGroup()
 		for i, run := range runs {
 			if i == 0 {
 				run.done(c.explainDeath(run, ran))

@@ -267,7 +267,11 @@ func TestLayers(t *testing.T) {
 	if err := CheckLayers(layers); err != nil {
 		t.Error(err)
 	}
-	if got, want := len(layers), len(c.Layers()); got != want {
+	want := len(c.Layers())
+	if !sealRequired {
+		want++
+	}
+	if got := len(layers); got != want {
 		t.Errorf("%d layers asked for, want %d", got, want)
 	}
 	layers[0] = Layer{Name: "landlock", Required: true, Why: "no such thing"}

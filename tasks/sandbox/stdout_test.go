@@ -81,8 +81,8 @@ func TestStdoutThatCannotBeKept(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer g.runtime.Close(g.ctx)
-	if err := os.Remove(filepath.Join(dir, outputDir)); err != nil {
-		t.Skip(err) // where a directory in use stays
+	if err := store.out.Mkdir(spillName(1), 0o700); err != nil { // takes the name of the file
+		t.Fatal(err)
 	}
 	r := g.run(Request{Args: []string{"3000000"}})
 	if r.State != tasks.StateLost || r.ExitCode != tasks.NoExitCode || !strings.Contains(r.Why, "standard output") {

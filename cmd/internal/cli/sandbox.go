@@ -34,6 +34,7 @@ could do after breaking out of the WASM engine: reach the peer's key, files, mem
 and sockets, start processes, create new machine code. It prints one line for each
 attempt: refused or not, and how. The exit code is 1 if any attempt gets through. It
 needs no running peer and touches nothing of one; the targets are made for the test.
+At the end it lists the layers that stand on this machine, and those that are missing.
 
 --without leaves out layers in the second part, to show that the test notices what
 they stop: ` + strings.Join(sandbox.Removable, ", ") + `.`,
