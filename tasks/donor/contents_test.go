@@ -61,6 +61,7 @@ func TestOutputsAreStoredAndFetched(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		t.Cleanup(func() { w.Close() })
 		return newJobContents(w, contents.New(on), slog.New(slog.DiscardHandler))
 	}
 	device := storagetest.NewDevice("submitter")

@@ -32,7 +32,8 @@ type Config struct {
 	Executable string
 	// Runner wraps the worker, so that tests can falsify results. Nil means no wrapper.
 	Runner func(taskrpc.Runner) taskrpc.Runner
-	// Facts replaces the sensors of the machine. Nil means sensors.
+	// Facts replaces the sensors of the machine, and the worker, which never ran if there are no
+	// slots. Nil means sensors.
 	Facts  func(now time.Time) rules.Facts
 	Logger *slog.Logger
 }
@@ -77,16 +78,18 @@ func Open(c Config) (*Donor, error) {
 		Weight:    d.weightOf, Grace: given.Tasks.OrphanGrace, Logger: c.Logger,
 	})
 	if d.watcher, err = newWatcher(d, c); err != nil {
+		d.worker.Close()
 		return nil, err
 	}
 	d.watcher.applyRules()
 	return d, nil
 }
 
-// Close closes the sensors of the machine.
+// Close closes the sensors of the machine, and the worker, which never ran if there are no
+// slots.
 func (d *Donor) Close() error {
 	d.watcher.sensors.Close()
-	return nil
+	return d.worker.Close()
 }
 
 // Service returns what other peers may call.

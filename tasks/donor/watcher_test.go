@@ -46,6 +46,7 @@ func newTestDonor(t *testing.T, change func(*settings.Config)) *testDonor {
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() { w.Close() })
 	pauses, err := openPauses(filepath.Join(dir, "pause"), logger)
 	if err != nil {
 		t.Fatal(err)

@@ -100,7 +100,7 @@ type Status struct {
 }
 
 // New opens the worker's directory and removes what an earlier run left half
-// done. It starts nothing: see Run.
+// done. It starts nothing. The caller runs it or closes it.
 func New(cfg Config) (*Worker, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -119,6 +119,7 @@ func New(cfg Config) (*Worker, error) {
 	var code *sandbox.Cache
 	if cfg.CodeBytes > 0 {
 		if code, err = sandbox.OpenCache(filepath.Join(cfg.Dir, codeDir), cfg.CodeBytes, cfg.Logger); err != nil {
+			store.close()
 			return nil, fmt.Errorf("worker: %w", err)
 		}
 	}
@@ -138,6 +139,9 @@ var errNotRunning = fmt.Errorf("%w: not started", tasks.ErrStopped)
 // Store returns the content store; it may be used before and during Run.
 func (w *Worker) Store() *Store { return w.store }
 
+// Close releases the worker's directory, as the end of Run does. It may be called again.
+func (w *Worker) Close() error { return w.store.close() }
+
 // Run runs tasks until ctx ends, then answers every task that was accepted as
 // lost, and returns nil. It may be called once. On a machine that cannot confine
 // a guest it goes on and refuses every task with the reason.
@@ -147,7 +151,7 @@ func (w *Worker) Run(ctx context.Context) error {
 		return fmt.Errorf("worker: %w", err)
 	}
 	defer launcher.Close()
-	defer w.store.close()
+	defer w.Close()
 	w.openNative(ctx, launcher)
 	w.acceptTasks(w.probeSandbox(ctx, launcher))
 	var group sync.WaitGroup
