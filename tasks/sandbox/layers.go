@@ -39,11 +39,11 @@ const (
 const (
 	LayerJob       = "job object"     // killed by the system when the peer ends
 	LayerJobMemory = "memory limit"   // of the whole process, kept by the system
-	LayerChildren  = "no children"    // starts no process
-	LayerDesktop   = "no desktop"     // no clipboard, no windows of others, no logging off
+	LayerChildren  = "one process"    // starts no process
+	LayerDesktop   = "desktop limits" // no clipboard, no windows of others, no logging off
 	LayerToken     = "no privileges"  // its token has none but that of passing through directories
 	LayerIntegrity = "low integrity"  // changes no ordinary file of the user, opens no ordinary process
-	LayerLibraries = "no foreign DLL" // none from the network, none that it wrote itself
+	LayerLibraries = "DLL policy"     // no library from the network, none that it wrote itself
 	LayerPrivacy   = "privacy"        // reads no files of the user and has no network; never active
 )
 
