@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	controlv1 "gotong/proto/control/v1"
+	"gotong/storage/filename"
 )
 
 // maxItemName bounds the name that an item gives a directory.
@@ -40,26 +41,27 @@ func ItemOf(t *controlv1.JobTask) string {
 
 // Names gives each task of a job a directory of its own.
 type Names struct {
-	Steps bool // a directory for each step
+	Steps bool           // a directory for each step
+	Rules filename.Rules // of the file system that gets the directories
 	taken map[string]bool
 }
 
 // DirOf returns the directory of a task, with slashes: its item, or its number if there is
 // none. If another task has that name already, ~INDEX is added.
 func (n *Names) DirOf(t *controlv1.JobTask) string {
-	name := ItemName([]byte(ItemOf(t)))
+	name := FitName(n.Rules, ItemName([]byte(ItemOf(t))))
 	if name == "" {
 		name = fmt.Sprint(t.Index)
 	}
 	if n.Steps {
-		name = path.Join(ItemName([]byte(t.Step)), name)
+		name = path.Join(FitName(n.Rules, ItemName([]byte(t.Step))), name)
 	}
-	if n.taken[name] {
+	if n.taken[n.Rules.Key(name)] {
 		name = fmt.Sprintf("%s~%d", name, t.Index)
 	}
 	if n.taken == nil {
 		n.taken = map[string]bool{}
 	}
-	n.taken[name] = true
+	n.taken[n.Rules.Key(name)] = true
 	return name
 }

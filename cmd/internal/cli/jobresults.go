@@ -242,7 +242,7 @@ type resultsJSON struct {
 }
 
 func (a *app) fetchResults(ctx context.Context, peer controlv1.ControlClient, job *controlv1.JobInfo, to, step string) error {
-	dir, err := openResultsDir(to, len(job.Steps) > 1)
+	dir, err := openResultsDir(to, len(job.Steps) > 1, a.stderr)
 	if err != nil {
 		return err
 	}

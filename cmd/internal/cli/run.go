@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -38,7 +39,8 @@ func (a *app) runCommand() *cobra.Command {
 runs it once, or once for each item, as GNU parallel does. Items are the arguments
 after ":::", the lines of the files after "::::", or the lines of standard input if
 that is a pipe or a file. Several sources are combined, each item with each; ":::+"
-and "::::+" link a source with the one before it.
+and "::::+" link a source with the one before it. On Windows, whose shells do not, run
+itself expands * and ? after these marks.
 
 In ARGS {} is replaced by the item, {.} by the item without its extension, {/} by
 its file name, {//} by its directory, {/.} by its file name without extension, {#}
@@ -134,6 +136,9 @@ func (a *app) planRun(flags runFlags, changed func(string) bool, args []string) 
 			return nil, fmt.Errorf("there is no program before %s", args[0])
 		}
 		r.module, args = args[:1], args[1:]
+	}
+	if runtime.GOOS == "windows" { // whose shells leave patterns to the program
+		args = batch.ExpandWildcards(args)
 	}
 	command, sources, err := batch.SplitArgs(args)
 	if err != nil {
@@ -319,7 +324,7 @@ func (r *clientRun) openFiles() error {
 		}
 	}
 	if r.flags.output != "" {
-		r.outputs, err = openOutputDir(r.flags.output, r.start.HasItems)
+		r.outputs, err = openOutputDir(r.flags.output, r.start.HasItems, r.app.stderr)
 	}
 	return err
 }

@@ -32,7 +32,7 @@ func (r *clientRun) followEvents(call *runCall) error {
 			err = r.printStdout(e.Stdout)
 		case *controlv1.RunEvent_Output:
 			if r.outputs != nil {
-				err = r.outputs.writePiece(e.Output)
+				err = r.outputs.writeOutput(e.Output)
 			}
 		case *controlv1.RunEvent_Progress:
 			r.show.showProgress(e.Progress)

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -87,7 +88,7 @@ func TestJoblogWaitsForFiles(t *testing.T) {
 			if r.log, _, err = openJoblog(path, false, false); err != nil {
 				t.Fatal(err)
 			}
-			if r.outputs, err = openOutputDir(filepath.Join(dir, "out"), true); err != nil {
+			if r.outputs, err = openOutputDir(filepath.Join(dir, "out"), true, io.Discard); err != nil {
 				t.Fatal(err)
 			}
 			if err := os.Mkdir(filepath.Join(dir, "out", "b~1"), 0o755); err != nil {
@@ -116,7 +117,7 @@ func TestJoblogWaitsForFiles(t *testing.T) {
 // others do not run again.
 func TestDirectoriesOfEqualItems(t *testing.T) {
 	for name, ends := range map[string][]uint64{"in order": {0, 1, 2}, "as they come": {2, 1, 0}, "resumed": {2}} {
-		o, err := openOutputDir(t.TempDir(), true)
+		o, err := openOutputDir(t.TempDir(), true, io.Discard)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -135,8 +136,8 @@ func TestDirectoriesOfEqualItems(t *testing.T) {
 
 // TestJoblogMayBeADevice: one that is begun is not read.
 func TestJoblogMayBeADevice(t *testing.T) {
-	if _, err := os.Stat("/dev/full"); err != nil {
-		t.Skip(err)
+	if _, err := os.Stat("/dev/full"); err != nil || runtime.GOOS == "windows" {
+		t.Skip("this system has no /dev/full")
 	}
 	if _, _, err := openJoblog("/dev/full", false, false); !errors.Is(err, syscall.ENOSPC) {
 		t.Error(err)

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 
@@ -282,10 +283,14 @@ func (p stagePlan) stagedFiles(values []string) ([]stagedFile, error) {
 func checkStageable(path string) (size int64, err error) {
 	info, err := os.Stat(path)
 	switch {
-	case err != nil && strings.ContainsAny(path, "*?["):
+	case err != nil && runtime.GOOS == "windows" && strings.ContainsAny(path, "*?"):
+		return 0, fmt.Errorf("no file matches %s; patterns are expanded only on the command line", path)
+	case err != nil && runtime.GOOS != "windows" && strings.ContainsAny(path, "*?["):
 		return 0, fmt.Errorf("%w; patterns are not expanded here: leave them to the shell, without quotes", err)
 	case err != nil:
 		return 0, err
+	case info.IsDir() && runtime.GOOS == "windows":
+		return 0, fmt.Errorf("%s is a directory; --stage sends files: gotong run --stage … ::: %s", path, filepath.Join(path, "*"))
 	case info.IsDir():
 		return 0, fmt.Errorf("%s is a directory; --stage sends files: find %s -type f | gotong run --stage …", path, path)
 	case !info.Mode().IsRegular():

@@ -1,0 +1,48 @@
+package batch
+
+import (
+	"path/filepath"
+	"strings"
+	"unicode"
+)
+
+// ExpandWildcards replaces each word after the first mark that has * or ? by the paths
+// that it matches, for shells that do not. Letter case does not count and brackets are
+// ordinary characters. The paths are sorted and have forward slashes, so that tasks get
+// the same items from every system. A word that matches nothing stays as it is.
+func ExpandWildcards(words []string) (out []string) {
+	inSources := false
+	for _, word := range words {
+		inSources = inSources || IsMark(word)
+		var paths []string
+		if volume := filepath.VolumeName(word); inSources && hasWildcard(word[len(volume):]) {
+			paths, _ = filepath.Glob(volume + globPattern(word[len(volume):]))
+		}
+		if len(paths) == 0 {
+			out = append(out, word)
+		}
+		for _, path := range paths {
+			out = append(out, filepath.ToSlash(path))
+		}
+	}
+	return out
+}
+
+func hasWildcard(text string) bool { return strings.ContainsAny(text, "*?") }
+
+// globPattern translates a path with wildcards for filepath.Glob. Plain names are left to
+// the file system, so that their directories need not be listed.
+func globPattern(path string) string {
+	var out strings.Builder
+	for name := range strings.SplitAfterSeq(filepath.ToSlash(path), "/") {
+		matched := strings.ContainsAny(name, "*?[")
+		for _, c := range name {
+			if matched && (c == '[' || unicode.IsLetter(c)) {
+				out.WriteString(string([]rune{'[', c, unicode.ToLower(c), unicode.ToUpper(c), ']'}))
+			} else {
+				out.WriteRune(c)
+			}
+		}
+	}
+	return out.String()
+}
