@@ -93,7 +93,8 @@ func (r *Repairer) nextAudit() (grid.PeerID, time.Duration) {
 	if total == 0 {
 		return grid.PeerID{}, min(r.cfg().Interval, r.cfg().Audits)
 	}
-	return peers[rand.IntN(total)], time.Duration(rand.ExpFloat64() * float64(r.cfg().Audits) / float64(total))
+	wait := rand.ExpFloat64() * float64(r.cfg().Audits) / float64(total)
+	return peers[rand.IntN(total)], time.Duration(min(wait, 1<<62)) // more would overflow
 }
 
 // auditShard has a peer prove, or deliver, a shard and remembers the outcome.

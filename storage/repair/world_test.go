@@ -6,6 +6,7 @@ import (
 	"io"
 	"iter"
 	"log/slog"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -127,7 +128,7 @@ func (p *worldPeer) start() {
 		Grace: worldGrace, Interval: worldInterval, Logger: slog.New(slog.NewTextHandler(p.w.t.Output(), nil)).With("at", p.device.Peer.Short())}
 	if p.w.slow {
 		config.Interval, config.Grace, config.Retention = time.Hour, 24*time.Hour, 48*time.Hour
-		config.Scrub, config.Audits = 48*time.Hour, 365*24*time.Hour
+		config.Scrub, config.Audits = 48*time.Hour, math.MaxInt64 // no audit may come before the scrub
 	}
 	if p.rows != nil {
 		config.Rows = p.rows
