@@ -13,6 +13,7 @@ import (
 
 	"gotong/grid/gridtest/longtest"
 	"gotong/grid/localgrid"
+	"gotong/storage/filename"
 )
 
 // TestFriendsWithoutRoom: friends whose pledge is used up are named as such,
@@ -144,13 +145,14 @@ func TestInterruptedCommands(t *testing.T) {
 	if err := you.JSON(ctx, nil, "restore", "latest", "--target", target); err != nil {
 		t.Fatal(err)
 	}
-	sameTree(t, source, target+source)
+	sameTree(t, source, target+filename.InTree(source))
 }
 
 // interrupt sends a command the signal of Ctrl-C once it works, and returns its
 // exit code.
 func interrupt(ctx context.Context, t *testing.T, p *localgrid.Peer, args ...string) int {
 	t.Helper()
+	needSignals(t)
 	cmd := p.Command(ctx, append([]string{args[0], "--json"}, args[1:]...)...)
 	out, err := cmd.StdoutPipe()
 	must(t, err)

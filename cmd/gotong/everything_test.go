@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"gotong/grid/gridtest/longtest"
+	"gotong/storage/filename"
 )
 
 // setStatus is what status says of a backup set.
@@ -121,7 +122,7 @@ func TestEverythingBack(t *testing.T) {
 	if all.Files != 102 || all.Skipped != 0 || all.Snapshots != 5 {
 		t.Errorf("restored %+v", all)
 	}
-	sameTree(t, kept, filepath.Join(target, data))
+	sameTree(t, kept, filepath.Join(target, filename.InTree(data)))
 	if left, err := filepath.Glob(filepath.Join(target, ".gotong*")); err != nil || len(left) > 0 {
 		t.Errorf("left in the target: %q, %v", left, err)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"gotong/grid/localgrid"
+	"gotong/storage/filename"
 )
 
 // TestNoPeerIsSpecial: three people make a grid and one backs up; all are
@@ -80,8 +81,8 @@ func TestAnyTwoOfSix(t *testing.T) {
 		}
 	}
 	want := tree(t, source)
-	if _, err := os.Stat(filepath.Join(target, source)); err == nil {
-		for name, sum := range tree(t, filepath.Join(target, source)) {
+	if _, err := os.Stat(filepath.Join(target, filename.InTree(source))); err == nil {
+		for name, sum := range tree(t, filepath.Join(target, filename.InTree(source))) {
 			if whole, ok := want[name]; ok && whole != sum {
 				t.Errorf("%s is there under its name and is not whole", name)
 			}

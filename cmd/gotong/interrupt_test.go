@@ -16,6 +16,7 @@ import (
 // TestInterruptedRunsSayWhatWasRunning sends Ctrl-C to a run whose tasks have no
 // end.
 func TestInterruptedRunsSayWhatWasRunning(t *testing.T) {
+	needSignals(t)
 	g := newGrid(t)
 	ctx := testContext(t)
 	you, err := g.Found(ctx, "you")

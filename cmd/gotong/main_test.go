@@ -53,18 +53,31 @@ func newGridWith(t *testing.T, env []string, args ...string) *localgrid.Grid {
 		t.Skip("runs whole peers as processes")
 	}
 	t.Parallel() // they mostly wait
-	g := localgrid.New(localgrid.Config{
-		Executable: os.Args[0],
-		Dir:        shortTempDir(t),
-		Env:        append([]string{asProgram + "=1", "GOTONG_GOSSIP_PRESET=local", "GOTONG_DISCOVERY_MDNS=false", "GOTONG_NETWORK_MAP=false"}, env...),
-		Args:       append([]string{"--give", "5GB", "--slots", "1"}, args...),
-	})
+	g := localgrid.New(gridConfig(t, env, args...))
 	t.Cleanup(func() {
 		if err := g.Close(); err != nil {
 			t.Error(err)
 		}
 	})
 	return g
+}
+
+// gridConfig says how the peers of a test run.
+func gridConfig(t *testing.T, env []string, args ...string) localgrid.Config {
+	return localgrid.Config{
+		Executable: os.Args[0],
+		Dir:        shortTempDir(t),
+		Env:        append([]string{asProgram + "=1", "GOTONG_GOSSIP_PRESET=local", "GOTONG_DISCOVERY_MDNS=false", "GOTONG_NETWORK_MAP=false"}, env...),
+		Args:       append([]string{"--give", "5GB", "--slots", "1"}, args...),
+	}
+}
+
+// needSignals skips the rest of a test on Windows.
+func needSignals(t *testing.T) {
+	t.Helper()
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows cannot send Ctrl-C to one process")
+	}
 }
 
 // eventually returns when check does; the test fails when it does not in time.

@@ -13,6 +13,7 @@ import (
 
 	"gotong/grid/gridtest/longtest"
 	"gotong/grid/localgrid"
+	"gotong/storage/filename"
 )
 
 // nights is a source tree that changes, and what is known of its backups.
@@ -99,7 +100,7 @@ func (n *nights) restores(ctx context.Context, id string) {
 	n.t.Helper()
 	target := filepath.Join(shortTempDir(n.t), "back")
 	must(n.t, n.you.JSON(ctx, nil, "restore", id, "--target", target))
-	wantTree(n.t, "snapshot "+id, n.kept[id], filepath.Join(target, n.source))
+	wantTree(n.t, "snapshot "+id, n.kept[id], filepath.Join(target, filename.InTree(n.source)))
 	must(n.t, os.RemoveAll(target))
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"gotong/grid/gridtest/longtest"
 	"gotong/grid/localgrid"
+	"gotong/storage/filename"
 )
 
 // phraseFile writes a phrase into a file of its own.
@@ -55,7 +56,7 @@ func TestWriteOnlyDevice(t *testing.T) {
 			t.Errorf("with the phrase: %v", err)
 		}
 	}
-	sameTree(t, source, target+source)
+	sameTree(t, source, target+filename.InTree(source))
 	var status struct {
 		Backups []struct{ Snapshot, State string }
 	}
@@ -140,7 +141,7 @@ func TestRecoverySheet(t *testing.T) {
 		if err := you.JSON(ctx, nil, "restore", "latest", "--target", target, "--phrase-file", phraseFile(t, you.Phrase)); err != nil {
 			t.Fatal(err)
 		}
-		sameTree(t, source, target+source)
+		sameTree(t, source, target+filename.InTree(source))
 		if err := you.Kill(); err != nil {
 			t.Fatal(err)
 		}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -80,6 +81,7 @@ func peersOf(ctx context.Context, t *testing.T, p *localgrid.Peer) []listed {
 
 // running is the process of a peer that a test started itself.
 type running struct {
+	home string
 	cmd  *exec.Cmd
 	done chan error
 	log  *bytes.Buffer
@@ -91,7 +93,7 @@ func up(t *testing.T, home string) *running {
 	t.Helper()
 	cmd := exec.Command(os.Args[0], "--home", home, "up", "--json")
 	cmd.Env = append(os.Environ(), asProgram+"=1", "GOTONG_GOSSIP_PRESET=local", "GOTONG_DISCOVERY_MDNS=false", "GOTONG_NETWORK_MAP=false")
-	r := &running{cmd: cmd, done: make(chan error, 1), log: &bytes.Buffer{}}
+	r := &running{home: home, cmd: cmd, done: make(chan error, 1), log: &bytes.Buffer{}}
 	cmd.Stderr = r.log
 	stdout, err := cmd.StdoutPipe()
 	if err != nil {
@@ -113,7 +115,9 @@ func up(t *testing.T, home string) *running {
 // end asks the peer to stop, which it must within the limit that it has itself.
 func (r *running) end(t *testing.T) {
 	t.Helper()
-	if err := r.cmd.Process.Signal(syscall.SIGTERM); err != nil {
+	if runtime.GOOS == "windows" {
+		gotong(t.Context(), t, "", "--home", r.home, "stop").want(t, 0)
+	} else if err := r.cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
 	select {

@@ -3,6 +3,8 @@ package main
 import (
 	"path/filepath"
 	"testing"
+
+	"gotong/storage/filename"
 )
 
 // TestPhraseUndoesRemovals: the founder's own machine removes everybody. recover
@@ -41,5 +43,5 @@ func TestPhraseUndoesRemovals(t *testing.T) {
 	if err := fresh.Lines(ctx, func([]byte) error { return nil }, "restore", "latest", "--target", target); err != nil {
 		t.Fatal(err)
 	}
-	sameTree(t, source, target+source)
+	sameTree(t, source, target+filename.InTree(source))
 }

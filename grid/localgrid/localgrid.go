@@ -355,7 +355,7 @@ func (p *Peer) end(ask bool) error {
 	cmd, done := p.cmd, p.done
 	p.cmd = nil
 	var err error
-	if ask && askToEnd(cmd.Process) == nil {
+	if ask && p.askToEnd(cmd.Process) == nil {
 		select {
 		case <-done:
 			return nil

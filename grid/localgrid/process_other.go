@@ -3,13 +3,12 @@
 package localgrid
 
 import (
-	"errors"
+	"context"
 	"os"
 	"os/exec"
 )
 
-// askToEnd fails: there is no signal that asks, so the process is killed, which
-// is safe at any moment.
-func askToEnd(*os.Process) error { return errors.ErrUnsupported }
+// askToEnd uses the command, since there is no signal that asks.
+func (p *Peer) askToEnd(*os.Process) error { return p.Command(context.Background(), "stop").Run() }
 
 func detach(*exec.Cmd) {}

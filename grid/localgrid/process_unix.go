@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-func askToEnd(p *os.Process) error { return p.Signal(syscall.SIGTERM) }
+func (*Peer) askToEnd(process *os.Process) error { return process.Signal(syscall.SIGTERM) }
 
 // detach gives the command a session of its own, so that what ends this
 // process's terminal does not end it.

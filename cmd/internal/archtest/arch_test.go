@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -147,6 +148,9 @@ func packages(t *testing.T) []goPackage {
 	cmd := exec.Command("go", "list", "-json=Dir,ImportPath,Name,GoFiles,IgnoredGoFiles,Imports,TestImports,XTestImports", "./...")
 	cmd.Dir = filepath.Join("..", "..", "..")
 	out, err := cmd.Output()
+	if runtime.GOOS == "windows" && errors.Is(err, exec.ErrNotFound) {
+		t.Skip("the test was built on another system, and this one has no Go")
+	}
 	if err != nil {
 		t.Fatalf("go list: %v", err)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"gotong/cmd/internal/service"
+	"gotong/storage/filename"
 	"gotong/tasks/sandbox"
 )
 
@@ -40,6 +41,7 @@ func TestScripts(t *testing.T) {
 		Dir: "testdata/script",
 		Setup: func(e *testscript.Env) error {
 			e.Setenv("GOTONG_HOME", e.WorkDir+"/home")
+			e.Setenv("TREE", filename.InTree(e.WorkDir)) // $WORK in snapshots
 			e.Setenv(systemUnits, e.WorkDir+"/units")
 			e.Setenv("GOTONG_GOSSIP_PRESET", "local")
 			e.Setenv("GOTONG_DISCOVERY_MDNS", "false")
@@ -58,6 +60,7 @@ func TestScripts(t *testing.T) {
 			"ready":        waitReady,
 			"saveas":       saveAs,
 			"until":        until,
+			"write":        writeText,
 		},
 		RequireUniqueNames:  true,
 		RequireExplicitExec: true,

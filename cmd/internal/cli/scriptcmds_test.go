@@ -51,6 +51,16 @@ func writeGuest(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(os.WriteFile(ts.MkAbs(args[0]+".wasm"), guests.Module(args[0]), 0o600))
 }
 
+// writeText is "write FILE TEXT", with the escapes of Go in the text.
+func writeText(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 2 {
+		ts.Fatalf("usage: write FILE TEXT")
+	}
+	text, err := strconv.Unquote(`"` + args[1] + `"`)
+	ts.Check(err)
+	ts.Check(os.WriteFile(ts.MkAbs(args[0]), []byte(text), 0o600))
+}
+
 // waitReady is "ready HOME N": it returns when the peer of that home serves and
 // sees N peers alive.
 func waitReady(ts *testscript.TestScript, neg bool, args []string) {

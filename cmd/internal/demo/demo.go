@@ -17,6 +17,7 @@ import (
 	"gotong/grid/control"
 	"gotong/grid/localgrid"
 	controlv1 "gotong/proto/control/v1"
+	"gotong/storage/filename"
 )
 
 const (
@@ -181,7 +182,7 @@ func (d *demo) restoreAndCompare(ctx context.Context) error {
 	if err := d.you.JSON(ctx, r, "restore", d.report.Backup.Snapshot, "--target", target); err != nil {
 		return err
 	}
-	compared, different, err := compareTrees(ctx, d.source, filepath.Join(target, restoredPath(d.source)))
+	compared, different, err := compareTrees(ctx, d.source, filepath.Join(target, filename.InTree(d.source)))
 	if err != nil {
 		return err
 	}
@@ -193,11 +194,6 @@ func (d *demo) restoreAndCompare(ctx context.Context) error {
 	d.announce("4. Restored without them: %s in %.1f s (%s). Compared %d files by SHA-256: all equal.",
 		humanize.Bytes(r.Bytes), r.Seconds, rateText(r.Bytes, r.Seconds), compared)
 	return nil
-}
-
-// restoredPath is where an absolute path appears below the target of a restore.
-func restoredPath(path string) string {
-	return path[len(filepath.VolumeName(path)):]
 }
 
 func rateText(bytes uint64, seconds float64) string {
