@@ -2,6 +2,8 @@ package web
 
 import (
 	"errors"
+	"regexp"
+	"runtime"
 	"strings"
 
 	"gotong/grid/control"
@@ -26,6 +28,9 @@ func quote(s string) string {
 	s = control.PrintableText(s, false)
 	if s != "" && strings.Trim(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-@:=+,") == "" {
 		return s
+	}
+	if runtime.GOOS == "windows" { // for PowerShell
+		return "'" + regexp.MustCompile("['‘’‚‛]").ReplaceAllString(s, "$0$0") + "'"
 	}
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"gotong/grid/disk"
 	"gotong/grid/settings"
 	"gotong/grid/yamlfile"
 	controlv1 "gotong/proto/control/v1"
@@ -231,16 +232,12 @@ func (p *Pages) checkSet(ctx context.Context, f *setForm) ([]string, error) {
 		f.Name = nameOf(paths[0])
 	}
 	for _, path := range paths {
-		if !filepath.IsAbs(path) && !strings.HasPrefix(path, "~/") {
+		if !filepath.IsAbs(path) && !disk.IsBelowHome(path) {
 			return nil, badInput(fmt.Sprintf("%q is not a whole path", path))
 		}
-		full := path
-		if rest, ok := strings.CutPrefix(path, "~/"); ok {
-			home, err := os.UserHomeDir()
-			if err != nil {
-				return nil, badInput(err.Error())
-			}
-			full = filepath.Join(home, rest)
+		full, err := disk.ExpandHome(path)
+		if err != nil {
+			return nil, badInput(err.Error())
 		}
 		if _, err := os.Lstat(full); os.IsNotExist(err) {
 			return nil, badInput("there is no " + path)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -18,6 +19,7 @@ import (
 	"gotong/storage"
 	"gotong/storage/shardstore"
 	"gotong/storage/storagetest"
+	"gotong/storage/vault"
 )
 
 var update = flag.Bool("update", false, "rewrite golden files")
@@ -363,6 +365,9 @@ func TestDiskFullHurtsNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	files.failErr = syscall.ENOSPC
+	if runtime.GOOS == "windows" {
+		files.failErr = syscall.Errno(112) // ERROR_DISK_FULL
+	}
 	for n := 1; ; n++ {
 		files.failAt, files.failed = files.ops+n, ""
 		err := storagetest.Put(t.Context(), s, segment, 1, nil)

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"gotong/cmd/internal/config"
+	"gotong/grid/disk"
 	"gotong/grid/home"
 	controlv1 "gotong/proto/control/v1"
 )
@@ -162,12 +163,9 @@ func (a *app) editConfig(c *cobra.Command, changes ...config.Change) error {
 // existingPath returns a path that the peer is to back up, made absolute. It returns an
 // error that names it if it does not exist.
 func existingPath(path string) (string, error) {
-	if rest, ok := strings.CutPrefix(path, "~/"); ok || path == "~" { // in quotes, the shell leaves it
-		user, err := os.UserHomeDir()
-		if err != nil {
-			return "", err
-		}
-		path = filepath.Join(user, rest)
+	path, err := disk.ExpandHome(path) // in quotes, the shell leaves it
+	if err != nil {
+		return "", err
 	}
 	full, err := readablePath(path)
 	if err == nil {

@@ -49,12 +49,13 @@ func (f *backupFlags) readExcludeFiles(a *app) error {
 			return err
 		}
 		var text []byte
-		if info, err := os.Stat(full); full == standardInput || isOwnInput(full) || err == nil && !info.Mode().IsRegular() {
-			if full == standardInput && stdin {
+		isStdin := name == standardInput || full == standardInput // on Windows full has a drive
+		if info, err := os.Stat(full); isStdin || isOwnInput(full) || err == nil && !info.Mode().IsRegular() {
+			if isStdin && stdin {
 				return errors.New("--exclude-file and what is backed up cannot both come from standard input")
 			}
-			stdin = stdin || full == standardInput
-			if text, err = a.readExcludeFile(full); err != nil {
+			stdin = stdin || isStdin
+			if text, err = a.readExcludeFile(full, isStdin); err != nil {
 				return fmt.Errorf("--exclude-file %s: %w", name, err)
 			}
 			full += ", read by the command" // not an existing file, so that an older peer, which would read it, refuses it
@@ -66,9 +67,9 @@ func (f *backupFlags) readExcludeFiles(a *app) error {
 }
 
 // readExcludeFile returns the text of a file of patterns, which is never empty.
-func (a *app) readExcludeFile(path string) ([]byte, error) {
+func (a *app) readExcludeFile(path string, isStdin bool) ([]byte, error) {
 	from := a.stdin
-	if path != standardInput {
+	if !isStdin {
 		file, err := os.Open(filepath.Clean(path))
 		if err != nil {
 			return nil, err
