@@ -125,7 +125,7 @@ func TestBackupAcrossRestart(t *testing.T) {
 		if _, err := c.Peers[0].Restore(t.Context(), "latest", "", target, nil, nil); err != nil {
 			t.Fatal(err)
 		}
-		got, err := os.ReadFile(filepath.Join(target, source, "file"))
+		got, err := os.ReadFile(gridtest.RestoredPath(target, source, "file"))
 		if err != nil || string(got) != string(content) {
 			t.Errorf("got %q, %v", got, err)
 		}

@@ -31,7 +31,7 @@ func source(t *testing.T, texts ...string) string {
 // wantFile fails the test unless a restored file has this text.
 func wantFile(t *testing.T, target, dir, name, text string) {
 	t.Helper()
-	got, err := os.ReadFile(filepath.Join(target, dir, name))
+	got, err := os.ReadFile(gridtest.RestoredPath(target, dir, name))
 	if err != nil || string(got) != text {
 		t.Errorf("restored %s as %q, %v", name, got, err)
 	}

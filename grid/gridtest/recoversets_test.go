@@ -112,14 +112,14 @@ func TestRecoveredSets(t *testing.T) {
 			t.Fatal(err)
 		}
 		wantFile(t, again, letters, "new", "new")
-		if _, err := os.Stat(filepath.Join(again, letters, "a")); !errors.Is(err, os.ErrNotExist) {
+		if _, err := os.Stat(gridtest.RestoredPath(again, letters, "a")); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("a letter that was deleted after the restore is back: %v", err)
 		}
 		if !setOf(t, statusOf(t, fresh.Peer), "photos").Recovered {
 			t.Error("files in another directory are not where the set wants them")
 		}
 		for _, name := range []string{"a", "b"} { // moved there by hand
-			if err := os.Rename(filepath.Join(target, photos, name), filepath.Join(photos, name)); err != nil {
+			if err := os.Rename(gridtest.RestoredPath(target, photos, name), filepath.Join(photos, name)); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -171,7 +171,7 @@ func wantRestored(t *testing.T, p *gridtest.ClusterPeer, source string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := os.ReadFile(filepath.Join(target, source, name))
+		got, err := os.ReadFile(gridtest.RestoredPath(target, source, name))
 		if err != nil || !bytes.Equal(got, want) {
 			t.Errorf("%s differs, %v", name, err)
 		}

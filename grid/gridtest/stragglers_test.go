@@ -52,7 +52,7 @@ func TestStragglersFollow(t *testing.T) {
 		if _, err := owner.Restore(t.Context(), "latest", "", target, nil, nil); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := os.ReadFile(filepath.Join(target, source, "file")); err != nil || !bytes.Equal(got, content) {
+		if got, err := os.ReadFile(gridtest.RestoredPath(target, source, "file")); err != nil || !bytes.Equal(got, content) {
 			t.Errorf("%d bytes came back, %v", len(got), err)
 		}
 	})

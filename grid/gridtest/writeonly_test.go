@@ -91,7 +91,7 @@ func TestWriteOnlyAgainstThief(t *testing.T) {
 func filesBelow(t *testing.T, dir string) (out []byte) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || !entry.Type().IsRegular() || strings.Contains(path, "/shards/") {
+		if err != nil || !entry.Type().IsRegular() || strings.Contains(filepath.ToSlash(path), "/shards/") {
 			return err
 		}
 		data, err := os.ReadFile(path)

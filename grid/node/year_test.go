@@ -20,6 +20,7 @@ import (
 	"time"
 	_ "time/tzdata" // where the machine has none
 
+	"gotong/grid/gridtest"
 	"gotong/grid/gridtest/longtest"
 	"gotong/grid/home"
 	"gotong/grid/settings"
@@ -410,13 +411,13 @@ func (y *year) checkRestore(p *worldPeer) {
 		return
 	}
 	got := map[string][sha256.Size]byte{}
-	entries, err := os.ReadDir(filepath.Join(target, p.source.dir))
+	entries, err := os.ReadDir(gridtest.RestoredPath(target, p.source.dir))
 	if err != nil {
 		y.t.Errorf("day %d: %s of %s: %v", y.day(), made, p.name, err)
 		return
 	}
 	for _, e := range entries {
-		content, err := os.ReadFile(filepath.Join(target, p.source.dir, e.Name()))
+		content, err := os.ReadFile(gridtest.RestoredPath(target, p.source.dir, e.Name()))
 		if err != nil {
 			y.t.Fatal(err)
 		}

@@ -3,11 +3,14 @@ package web_test
 import (
 	"errors"
 	"fmt"
+	"html"
 	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"gotong/grid/yamlfile"
 )
 
 // editText returns what was changed in the configuration, a line for each key.
@@ -72,11 +75,12 @@ func TestResultOfBackupForm(t *testing.T) {
 	b := logIn(t, &fakePeer{})
 	b.wantPage("/backups/edit?set=photos", "backup:\n  sets:\n    photos:\n      keep:\n        last: 3\n      paths:\n        - &#34;/a b&#34;\n        - /c\n</code>")
 	dir := t.TempDir()
+	quoted := html.EscapeString(yamlfile.Quote(dir))
 	filled := url.Values{"set": {"photos"}, "paths": {dir}, "every": {"0 2 * * *"}, "keep": {"thin"}, "exclude": {"*.tmp"}}
 	b.wantPage("/backups/edit?"+filled.Encode(), dir+"</textarea>", `value="0 2 * * *" selected`,
-		"photos:\n      cron: &#34;0 2 * * *&#34;\n      exclude:\n        - &#34;*.tmp&#34;\n      keep:\n        daily: 7\n        monthly: 12\n        weekly: 5\n        yearly: 10\n      paths:\n        - "+dir+"\n</code>")
+		"photos:\n      cron: &#34;0 2 * * *&#34;\n      exclude:\n        - &#34;*.tmp&#34;\n      keep:\n        daily: 7\n        monthly: 12\n        weekly: 5\n        yearly: 10\n      paths:\n        - "+quoted+"\n</code>")
 	b.wantPage("/backups/edit?set=photos&paths=letters", "is not a whole path")
-	b.wantPage("/backups/edit?name=letters&every=1d&paths="+url.QueryEscape(dir), "letters:\n      every: 1d\n      paths:\n        - "+dir+"\n</code>")
+	b.wantPage("/backups/edit?name=letters&every=1d&paths="+url.QueryEscape(dir), "letters:\n      every: 1d\n      paths:\n        - "+quoted+"\n</code>")
 	if got := b.editText(); got != "" {
 		t.Errorf("changed:\n%s", got)
 	}
