@@ -131,9 +131,17 @@ func faultsOf(text []byte, file string) []error {
 	if err == nil {
 		return loaded.Refused
 	}
+	return splitJoined(err)
+}
+
+// splitJoined returns the errors that were joined into one, at any depth.
+func splitJoined(err error) (out []error) {
 	for inner := err; inner != nil; inner = errors.Unwrap(inner) {
 		if several, ok := inner.(interface{ Unwrap() []error }); ok {
-			return several.Unwrap()
+			for _, one := range several.Unwrap() {
+				out = append(out, splitJoined(one)...)
+			}
+			return out
 		}
 	}
 	return []error{err}
