@@ -91,7 +91,7 @@ func (c *child) serve() error {
 			return err
 		}
 	}
-	if c.dir, err = os.Getwd(); err != nil {
+	if c.dir, err = stagingDir(); err != nil {
 		return err
 	}
 	store, err := openStore(c.dir, c.setup.Limits)
@@ -229,4 +229,15 @@ func (c *collector) collectIfDue() {
 		runtime.GC()
 		c.last = allocated
 	}
+}
+
+// stagingVariable names the staging directory of a child on Windows, where no process can
+// start in a directory whose path is longer than 260 characters.
+const stagingVariable = "GOTONG_STAGING"
+
+func stagingDir() (string, error) {
+	if dir := os.Getenv(stagingVariable); dir != "" {
+		return dir, nil
+	}
+	return os.Getwd()
 }

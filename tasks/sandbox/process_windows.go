@@ -12,6 +12,7 @@ import (
 // setProcess starts the child in the lowest class and without a console, so that it
 // shows no window and gets no Ctrl-C.
 func setProcess(cmd *exec.Cmd, _ isolation) {
+	cmd.Env, cmd.Dir = append(cmd.Env, stagingVariable+"="+cmd.Dir), ""
 	cmd.SysProcAttr = &syscall.SysProcAttr{CreationFlags: windows.DETACHED_PROCESS | windows.IDLE_PRIORITY_CLASS}
 }
 
