@@ -193,11 +193,11 @@ func TestOwnHome(t *testing.T) {
 	for line := range strings.Lines(string(out)) {
 		seen = append(seen, strings.Fields(line)[len(strings.Fields(line))-1])
 	}
-	if !slices.Contains(seen, filepath.Join(above, "file")) {
+	if !slices.Contains(seen, filename.InTree(above)+"/file") {
 		t.Errorf("the file beside the home is missing in %q", seen)
 	}
 	for _, path := range seen {
-		if path == you.Home || strings.HasPrefix(path, you.Home+"/") {
+		if filename.IsWithin(path, you.Home) {
 			t.Errorf("%s is in the snapshot", path)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -20,7 +21,11 @@ func TestWebPage(t *testing.T) {
 	ctx := testContext(t)
 	you, _ := grow(ctx, t, g, 2)
 	dir := t.TempDir()
-	letter := filepath.Join(dir, "letter <b>.txt")
+	name, shown := "letter <b>.txt", "letter &lt;b&gt;.txt"
+	if runtime.GOOS == "windows" {
+		name, shown = "letter &b.txt", "letter &amp;b.txt"
+	}
+	letter := filepath.Join(dir, name)
 	for i, text := range []string{"the first words", "later words"} {
 		if err := os.WriteFile(letter, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -106,7 +111,7 @@ func TestWebPage(t *testing.T) {
 		return strings.Contains(text, "checks passed") && strings.Contains(text, "only you can open"), nil
 	})
 
-	if status, text := request("GET", "/files"); status != 200 || !strings.Contains(text, "letter &lt;b&gt;.txt") {
+	if status, text := request("GET", "/files"); status != 200 || !strings.Contains(text, shown) {
 		t.Fatalf("status %d: %s", status, text)
 	}
 	_, text := request("GET", "/files?path="+url.QueryEscape(letter))

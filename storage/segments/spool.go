@@ -136,7 +136,7 @@ func (p *Spool) commitFile(id storage.SegmentID, file string) error {
 	}
 	known.writing = false
 	p.entries[id] = known
-	return os.Rename(file, p.path(id))
+	return disk.Rename(file, p.path(id))
 }
 
 // readSegment returns a segment in buffer, if its capacity suffices. It returns

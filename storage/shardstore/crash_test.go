@@ -19,7 +19,6 @@ import (
 	"gotong/storage"
 	"gotong/storage/shardstore"
 	"gotong/storage/storagetest"
-	"gotong/storage/vault"
 )
 
 var update = flag.Bool("update", false, "rewrite golden files")

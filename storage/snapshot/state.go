@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 
 	"gotong/grid/blake3"
+	"gotong/grid/disk"
 	"gotong/storage/vault"
 )
 
@@ -209,7 +210,7 @@ func beginState(dir, path string, readOnly bool) *state {
 		return s
 	}
 	if _, err := os.Stat(s.path + stateNew); err == nil {
-		s.err = os.Rename(s.path+stateNew, s.path+statePart)
+		s.err = disk.Rename(s.path+stateNew, s.path+statePart)
 	}
 	s.files = []*stateFile{openState(s.path + statePart), openState(s.path)}
 	s.nextRecord()
@@ -293,7 +294,7 @@ func (s *state) finish(done bool) error {
 	}
 	err := errors.Join(s.err, s.w.Flush(), s.out.Close())
 	if err == nil && done {
-		err = os.Rename(s.path+stateNew, s.path)
+		err = disk.Rename(s.path+stateNew, s.path)
 		if rest := os.Remove(s.path + statePart); !errors.Is(rest, os.ErrNotExist) {
 			err = errors.Join(err, rest)
 		}

@@ -104,7 +104,7 @@ func (c *headChain) setAside(name string, done bool) error {
 		return nil
 	}
 	path := filepath.Join(c.dir, name)
-	if err := os.Rename(path, path+badSuffix); err != nil {
+	if err := disk.Rename(path, path+badSuffix); err != nil {
 		return fmt.Errorf("set head aside: %w", err)
 	}
 	return nil

@@ -249,7 +249,7 @@ func (x *index) setAside() error {
 		closeBroken(x.db)
 		x.db = nil
 	}
-	if err := os.Rename(x.path, x.path+".broken"); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := disk.Rename(x.path, x.path+".broken"); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("set broken index aside: %w", err)
 	}
 	return x.openLocked()

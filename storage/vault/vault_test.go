@@ -219,6 +219,10 @@ func TestIndexIsMadeAnew(t *testing.T) {
 			if all, err := f.v.Snapshots(context.Background()); err != nil || len(all) != 3 {
 				t.Errorf("%d snapshots, %v", len(all), err)
 			}
+			// Windows removes no file that bbolt had mapped when it panicked, until the process ends.
+			if broken := filepath.Join(f.dir, indexName+".broken"); errors.Is(os.Remove(broken), os.ErrPermission) {
+				_ = os.Rename(broken, filepath.Join(os.TempDir(), "gotong-index-"+name))
+			}
 		})
 	}
 }

@@ -2,20 +2,19 @@ package batch
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 	"unicode"
 )
 
-// ExpandWildcards replaces each word after the first mark that has * or ? by the paths
+// ExpandWildcards replaces each word that has * or ? by the paths
 // that it matches, for shells that do not. Letter case does not count and brackets are
 // ordinary characters. The paths are sorted and have forward slashes, so that tasks get
 // the same items from every system. A word that matches nothing stays as it is.
 func ExpandWildcards(words []string) (out []string) {
-	inSources := false
 	for _, word := range words {
-		inSources = inSources || IsMark(word)
 		var paths []string
-		if volume := filepath.VolumeName(word); inSources && hasWildcard(word[len(volume):]) {
+		if volume := filepath.VolumeName(word); hasWildcard(word[len(volume):]) {
 			paths, _ = filepath.Glob(volume + globPattern(word[len(volume):]))
 		}
 		if len(paths) == 0 {
@@ -26,6 +25,15 @@ func ExpandWildcards(words []string) (out []string) {
 		}
 	}
 	return out
+}
+
+// ExpandSources is ExpandWildcards for the words after the first mark.
+func ExpandSources(words []string) []string {
+	first := slices.IndexFunc(words, IsMark)
+	if first < 0 {
+		return words
+	}
+	return slices.Concat(words[:first], ExpandWildcards(words[first:]))
 }
 
 func hasWildcard(text string) bool { return strings.ContainsAny(text, "*?") }

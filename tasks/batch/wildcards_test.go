@@ -21,11 +21,11 @@ func TestExpandWildcards(t *testing.T) {
 		"::: 2*3 why? [ab].csv":                "::: 2*3 why? [ab].csv",
 		"::: " + filepath.Join("old[1]", "D*"): "::: old[1]/d.csv",
 	} {
-		if got := strings.Join(ExpandWildcards(strings.Fields(line)), " "); got != want {
+		if got := strings.Join(ExpandSources(strings.Fields(line)), " "); got != want {
 			t.Errorf("%s: %s, want %s", line, got, want)
 		}
 	}
-	got := ExpandWildcards([]string{":::", filepath.Join(dir, "*.txt")})
+	got := ExpandSources([]string{":::", filepath.Join(dir, "*.txt")})
 	if !slices.Equal(got, []string{":::", filepath.ToSlash(dir) + "/c.txt"}) {
 		t.Error(got)
 	}

@@ -32,8 +32,7 @@ type Config struct {
 	Executable string
 	// Runner wraps the worker, so that tests can falsify results. Nil means no wrapper.
 	Runner func(taskrpc.Runner) taskrpc.Runner
-	// Facts replaces the sensors of the machine, and the worker, which never ran if there are no
-	// slots. Nil means sensors.
+	// Facts replaces the sensors of the machine. Nil means sensors.
 	Facts  func(now time.Time) rules.Facts
 	Logger *slog.Logger
 }

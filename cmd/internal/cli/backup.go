@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +16,7 @@ import (
 
 	"gotong/grid/settings"
 	controlv1 "gotong/proto/control/v1"
+	"gotong/tasks/batch"
 )
 
 // backupFlags are the options of a backup.
@@ -151,6 +153,9 @@ func (f *backupFlags) prepareSource(a *app, args []string) (backupSource, error)
 	}
 	if r.Set != "" && (len(r.Exclude)+len(f.excludeFiles) > 0 || r.ExcludeCaches || len(r.ExcludeIfPresent) > 0 || r.OneFileSystem) {
 		return s, errors.New("a set has its exclude rules in its configuration; with --set only --tag, --redundancy and --dry-run can be used")
+	}
+	if runtime.GOOS == "windows" { // its shells leave that to programs
+		args = batch.ExpandWildcards(args)
 	}
 	for _, path := range args {
 		full, err := readablePath(path)

@@ -138,7 +138,7 @@ func (a *app) planRun(flags runFlags, changed func(string) bool, args []string) 
 		r.module, args = args[:1], args[1:]
 	}
 	if runtime.GOOS == "windows" { // whose shells leave patterns to the program
-		args = batch.ExpandWildcards(args)
+		args = batch.ExpandSources(args)
 	}
 	command, sources, err := batch.SplitArgs(args)
 	if err != nil {
