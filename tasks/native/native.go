@@ -20,6 +20,9 @@ const MaxProcesses = 512
 // ErrUnavailable says that this machine cannot run commands safely.
 var ErrUnavailable = fmt.Errorf("%w for native commands", tasks.ErrSandbox)
 
+// ErrNotInstalled is the ErrUnavailable of a machine that lacks bubblewrap.
+var ErrNotInstalled = fmt.Errorf("%w: bubblewrap is not installed (the program bwrap)", ErrUnavailable)
+
 // Config says what a Box runs.
 type Config struct {
 	// Dir is the staging directory. It must exist, empty, and be used for nothing

@@ -37,7 +37,7 @@ func Probe(ctx context.Context, launcher *sandbox.Launcher) (*Runtime, error) {
 	}
 	bwrap, err := exec.LookPath("bwrap")
 	if err != nil {
-		return nil, fmt.Errorf("%w: bubblewrap is not installed (the program bwrap)", ErrUnavailable)
+		return nil, ErrNotInstalled
 	}
 	r := &Runtime{bwrap: bwrap, launcher: launcher, filter: filter}
 	if os.Geteuid() == 0 {

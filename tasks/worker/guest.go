@@ -2,8 +2,10 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"gotong/tasks"
 	"gotong/tasks/native"
@@ -68,20 +70,47 @@ func (w *Worker) startGuest(ctx context.Context, launcher *sandbox.Launcher, k s
 	return moduleGuest{child}, nil
 }
 
-// openNative finds out whether this machine can run commands, if it should.
-func (w *Worker) openNative(ctx context.Context, launcher *sandbox.Launcher) {
+// openNative finds out whether this machine can run commands, if it should. It returns
+// what stands in the way.
+func (w *Worker) openNative(ctx context.Context, launcher *sandbox.Launcher) error {
 	var runtime *native.Runtime
 	refusal := fmt.Errorf("%w: it runs no native commands", tasks.ErrUnfit)
 	if w.cfg.Native {
 		runtime, refusal = native.Probe(ctx, launcher)
 	}
 	if w.cfg.Native && refusal != nil {
-		w.cfg.Logger.Warn("this machine runs no native commands", "err", refusal)
 		refusal = fmt.Errorf("%w: %w", tasks.ErrUnfit, refusal)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.native, w.noNative = runtime, refusal
+	return refusal
+}
+
+// How often a worker that should run commands and cannot tries again. Looking for a
+// program costs next to nothing, starting one that fails does.
+const (
+	lookForBwrapEvery = time.Second
+	tryBwrapEvery     = time.Minute
+)
+
+// awaitNative calls openNative until it works or ctx ends, so that a donor who installs
+// or allows bubblewrap need not restart the peer.
+func (w *Worker) awaitNative(ctx context.Context, launcher *sandbox.Launcher, refusal error) {
+	w.cfg.Logger.Warn("this machine runs no native commands", "err", refusal)
+	for refusal != nil {
+		pause := tryBwrapEvery
+		if errors.Is(refusal, native.ErrNotInstalled) {
+			pause = lookForBwrapEvery
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
+			refusal = w.openNative(ctx, launcher)
+		}
+	}
+	w.cfg.Logger.Info("this machine runs native commands now")
 }
 
 // ReadyNative is Ready for native commands.

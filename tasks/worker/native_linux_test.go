@@ -6,8 +6,10 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"gotong/tasks"
+	"gotong/tasks/native"
 )
 
 func nativeTask(index int, args ...string) tasks.Task {
@@ -63,5 +65,24 @@ func TestBwrapTasks(t *testing.T) {
 	w.SetAllowance(Allowance{Slots: 0, Why: "testing"})
 	if _, err := w.RunTask(context.Background(), nativeTask(2, "true")); !errors.Is(err, tasks.ErrRefused) {
 		t.Errorf("%v", err)
+	}
+}
+
+func TestBwrapInstalledLater(t *testing.T) {
+	if os.Getenv("REQUIRE_BWRAP") == "" {
+		t.Skip("runs with REQUIRE_BWRAP=1")
+	}
+	path := os.Getenv("PATH")
+	t.Setenv("PATH", t.TempDir())
+	w := startWorker(t, func(c *Config) { c.Native = true })
+	if err := w.ReadyNative(); !errors.Is(err, native.ErrNotInstalled) {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", path)
+	for look, end := time.Tick(lookForBwrapEvery/10), time.Now().Add(2*tryBwrapEvery); w.ReadyNative() != nil && time.Now().Before(end); {
+		<-look
+	}
+	if r, err := w.RunTask(t.Context(), nativeTask(0, "true")); err != nil || r.State != tasks.StateDone {
+		t.Errorf("%+v, %v", r, err)
 	}
 }

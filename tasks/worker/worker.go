@@ -152,9 +152,11 @@ func (w *Worker) Run(ctx context.Context) error {
 	}
 	defer launcher.Close()
 	defer w.Close()
-	w.openNative(ctx, launcher)
-	w.acceptTasks(w.probeSandbox(ctx, launcher))
 	var group sync.WaitGroup
+	if refusal := w.openNative(ctx, launcher); refusal != nil && w.cfg.Native {
+		group.Go(func() { w.awaitNative(ctx, launcher, refusal) })
+	}
+	w.acceptTasks(w.probeSandbox(ctx, launcher))
 	for _, s := range w.slots {
 		group.Go(func() { s.run(ctx, launcher) })
 	}
