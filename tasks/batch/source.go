@@ -98,13 +98,17 @@ type Plan struct {
 	// Legacy, if not nil, is told of each file with a value that is not UTF-8. The
 	// value stays as it is: it may be the name of a file.
 	Legacy func(path string, err error)
+	// Header says that the first value of each source is no item; see NameColumns.
+	Header bool
+
+	csv   bool // see SetColumns
+	comma rune // between cells; zero means that of the first line
 }
 
 // Tasks yields the values of each task, in order. The slice is valid until the
-// next one. open opens a file, or standard input under the name StandardInput;
-// files other than standard input may be opened several times. An error is the
-// last thing that is yielded.
-func (p Plan) Tasks(open func(path string) (io.ReadCloser, error)) iter.Seq2[[]string, error] {
+// next one. Files other than standard input may be opened several times.
+// An error is the last thing that is yielded.
+func (p Plan) Tasks(open Opener) iter.Seq2[[]string, error] {
 	return func(yield func([]string, error) bool) {
 		r := &reader{plan: p, open: open}
 		if err := r.yieldTasks(yield); err != nil && !errors.Is(err, errEnough) {
@@ -119,7 +123,7 @@ var errEnough = errors.New("enough")
 // reader walks through the combinations of a plan.
 type reader struct {
 	plan   Plan
-	open   func(string) (io.ReadCloser, error)
+	open   Opener
 	groups [][]Source
 	held   map[string][]string // values of standard input that are needed again
 	values []string            // of the task that is being put together
@@ -184,6 +188,9 @@ func (r *reader) yieldTask(yield func([]string, error) bool) error {
 const blanks = " \t\n\v\f\r"
 
 func (r *reader) splitColumns(to []string, v string) []string {
+	if r.plan.csv {
+		return append(to, strings.Split(v, cellEnd)...)
+	}
 	if r.plan.Columns == nil {
 		return append(to, v)
 	}
@@ -207,7 +214,7 @@ func (r *reader) forEachRow(depth int, f func([]string) error) error {
 		defer stop()
 		nexts[i] = next
 	}
-	for {
+	for header := r.plan.Header; ; header = false {
 		for i, next := range nexts {
 			v, err := next()
 			if errors.Is(err, io.EOF) {
@@ -218,6 +225,9 @@ func (r *reader) forEachRow(depth int, f func([]string) error) error {
 			}
 			row[i] = v
 		}
+		if header {
+			continue
+		}
 		if err := f(row); err != nil {
 			return err
 		}
@@ -227,6 +237,9 @@ func (r *reader) forEachRow(depth int, f func([]string) error) error {
 // openSource returns a function that gives the values of a source, then io.EOF.
 // Again says that they are needed more than once.
 func (r *reader) openSource(s Source, again bool) (next func() (string, error), stop func(), err error) {
+	if s.Path == "" && r.plan.csv {
+		return r.rowReader(strings.NewReader(strings.Join(s.Items, "\n")), "items"), func() {}, nil
+	}
 	if s.Path == "" {
 		return eachOf(s.Items), func() {}, nil
 	}
@@ -280,6 +293,12 @@ func readAllValues(next func() (string, error)) ([]string, error) {
 
 // lineReader returns a function that reads values from a file.
 func (r *reader) lineReader(f io.Reader, path string) func() (string, error) {
+	if path == StandardInput {
+		path = "standard input"
+	}
+	if r.plan.csv {
+		return r.rowReader(f, path)
+	}
 	end := byte(0)
 	if !r.plan.Null {
 		f, end = textfile.NewReader(f), '\n'
@@ -287,9 +306,6 @@ func (r *reader) lineReader(f io.Reader, path string) func() (string, error) {
 	scanner := bufio.NewScanner(f)
 	scanner.Buffer(make([]byte, 0, 16<<10), MaxValueBytes+1)
 	scanner.Split(EndingWith(end))
-	if path == StandardInput {
-		path = "standard input"
-	}
 	line, legacy := 0, r.plan.Null || r.plan.Legacy == nil // told, or nothing to tell
 	return func() (string, error) {
 		if scanner.Scan() {

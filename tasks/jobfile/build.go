@@ -1,16 +1,12 @@
 package jobfile
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"os"
-	"path"
 	"path/filepath"
 	"reflect"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -64,7 +60,7 @@ func (f *File) Build(dir, temp string) (*Draft, error) {
 			Name: f.Name, Keepers: jobs.Keepers(f.Keepers), Priority: f.Priority, Retention: time.Duration(f.Retention),
 		},
 		Expires: time.Duration(f.Expires), Files: map[tasks.ContentID]string{}, Sizes: map[tasks.ContentID]int64{},
-	}, hashed: map[string]tasks.Input{}}
+	}, hashed: map[string]tasks.Input{}, sources: map[string]*source{}}
 	if b.draft.Plan.Keepers == "" {
 		b.draft.Plan.Keepers = jobs.KeepersAny
 	}
@@ -82,6 +78,7 @@ type builder struct {
 	dir, temp string
 	draft     *Draft
 	hashed    map[string]tasks.Input // by path
+	sources   map[string]*source     // of items, by the name of their step
 }
 
 func (b *builder) resolvePath(name string) string {
@@ -160,10 +157,8 @@ func (b *builder) buildStep(f *File, s *Step) (jobs.Step, error) {
 		if err != nil {
 			return out, err
 		}
-		if module, err := IsModule(b.resolvePath(s.Module)); err != nil {
-			return out, err
-		} else if !module {
-			return out, faultAt(s.line, "%s is no WASM module; an ordinary program needs runtime: native, and donors who allow it", s.Module)
+		if err := CheckModule(b.resolvePath(s.Module), s.Module, "runtime: native"); err != nil {
+			return out, faultAt(s.line, "%v", err)
 		}
 		if in.Size > tasks.MaxModuleBytes {
 			return out, faultAt(s.line, "module %s has %d bytes, at most %d", s.Module, in.Size, int64(tasks.MaxModuleBytes))
@@ -173,7 +168,7 @@ func (b *builder) buildStep(f *File, s *Step) (jobs.Step, error) {
 	if out.Common, err = b.commonInputs(s); err != nil {
 		return out, err
 	}
-	if out.Items, err = b.writeItems(s); err != nil {
+	if out.Items, err = b.writeItems(s, &out.Args); err != nil {
 		return out, err
 	}
 	out.Needs, err = b.buildNeeds(s, out.Items)
@@ -287,227 +282,4 @@ func (b *builder) buildNeeds(s *Step, items jobs.Items) (out []jobs.Need, err er
 		out = append(out, need)
 	}
 	return out, nil
-}
-
-// writeItems writes the list of items of a step.
-func (b *builder) writeItems(s *Step) (jobs.Items, error) {
-	if s.Items == nil {
-		return jobs.Items{Count: 1}, nil
-	}
-	if s.Items.Like != "" {
-		i := slices.IndexFunc(b.draft.Plan.Steps, func(o jobs.Step) bool { return o.Name == s.Items.Like })
-		return b.draft.Plan.Steps[i].Items, nil
-	}
-	path := filepath.Join(b.temp, "items-"+strconv.Itoa(len(b.draft.Plan.Steps)))
-	items, err := jobs.WriteItems(path, func(add func(jobs.Item) error) error { return b.listItems(s.Items, add) })
-	if err != nil {
-		return items, err
-	}
-	if items.Count == 0 {
-		return items, faultAt(s.Items.line, "there are no items")
-	}
-	if items.Data == nil {
-		b.draft.Files[items.Content], b.draft.Sizes[items.Content] = path, items.Size
-	}
-	return items, nil
-}
-
-// listItems adds the items of a source.
-func (b *builder) listItems(s *source, add func(jobs.Item) error) error {
-	plan, stage, err := b.batchPlan(s)
-	if err != nil {
-		return err
-	}
-	plan.Legacy = func(path string, err error) { b.draft.Legacy = fmt.Errorf("%s: %w", path, err) }
-	blank := 0 // lines, which count when another follows
-	for values, err := range plan.Tasks(openSource) {
-		if err != nil {
-			return faultAt(s.line, "items: %v", err)
-		}
-		if s.File != "" && strings.Join(values, "") == "" {
-			blank++
-			continue
-		}
-		for ; blank > 0; blank-- {
-			if err := add(jobs.Item{Words: make([]string, len(values))}); err != nil {
-				return err
-			}
-		}
-		item := jobs.Item{Words: slices.Clone(values)}
-		for i := range item.Words {
-			if stage[i%len(stage)] {
-				if err := b.stageFile(s.line, &item, i); err != nil {
-					return err
-				}
-			}
-		}
-		if err := add(item); err != nil {
-			return faultAt(s.line, "items: %v", err)
-		}
-	}
-	return nil
-}
-
-// stageFile has the file that a word names sent with its task.
-func (b *builder) stageFile(line int, item *jobs.Item, word int) error {
-	path := item.Words[word]
-	in, data, err := b.stageContent(line, item, b.resolvePath(path))
-	if err != nil {
-		return err
-	}
-	in.Name = StagedName(path)
-	if !tasks.ValidName(in.Name) {
-		return faultAt(line, "a staged file cannot be called %q", in.Name)
-	}
-	for _, other := range item.Inputs {
-		if other.Name == in.Name {
-			in.Name = ""
-		}
-	}
-	if in.Name != "" {
-		item.Inputs = append(item.Inputs, in)
-		if data != nil {
-			item.Inline = append(item.Inline, data)
-		}
-	}
-	item.Words[word] = "/in/" + StagedName(path)
-	return nil
-}
-
-// stageContent reads a file of one item. A small file whose bytes fit goes into the
-// list of items, any other is sent separately.
-func (b *builder) stageContent(line int, item *jobs.Item, path string) (in tasks.Input, data []byte, err error) {
-	info, err := os.Stat(path)
-	if err != nil {
-		return in, nil, faultAt(line, "%v", err)
-	}
-	room := jobs.MaxInlineItem
-	for _, have := range item.Inline {
-		room -= len(have)
-	}
-	if !info.Mode().IsRegular() || info.Size() == 0 || info.Size() > int64(min(room, jobs.MaxInlineFile)) {
-		in, err = b.addFile(line, path)
-		return in, nil, err
-	}
-	if data, err = os.ReadFile(path); err != nil {
-		return in, nil, faultAt(line, "%v", err)
-	}
-	if len(data) == 0 || len(data) > room { // it changed just now
-		in, err = b.addFile(line, path)
-		return in, nil, err
-	}
-	return tasks.Input{Content: blake3.Sum256(data), Size: int64(len(data))}, data, nil
-}
-
-// StagedName is the name below /in of a file that an item names: its path,
-// without what leads out of a directory.
-func StagedName(file string) string {
-	name := path.Clean("/" + filepath.ToSlash(file))
-	return strings.TrimPrefix(strings.ReplaceAll(name, ":", "_"), "/")
-}
-
-// batchPlan makes the sources of package batch; stage says which of them are files.
-func (b *builder) batchPlan(s *source) (plan batch.Plan, stage []bool, err error) {
-	parts := []source{*s}
-	if s.Product != nil {
-		parts = s.Product
-	}
-	plan.PerTask = s.PerTask
-	if s.Columns != "" {
-		if plan.Columns, err = regexp.Compile(s.Columns); err != nil {
-			return plan, nil, faultAt(s.line, "columns: %v", err)
-		}
-	}
-	for _, p := range parts {
-		from := batch.Source{Linked: p.Linked, Items: p.List}
-		switch {
-		case p.File != "":
-			from.Path = b.resolvePath(p.File)
-		case p.Range != nil:
-			from.Path = rangePrefix + p.Range.text()
-		case p.Glob != nil:
-			for _, pattern := range p.Glob {
-				paths, err := b.matchFiles(p.line, pattern)
-				if err != nil {
-					return plan, nil, err
-				}
-				from.Items = append(from.Items, paths...)
-			}
-		}
-		plan.Sources = append(plan.Sources, from)
-		stage = append(stage, p.Stage)
-	}
-	return plan, stage, nil
-}
-
-// rangePrefix marks the path of a source that is a range: no file can be called
-// so.
-const rangePrefix = "\x00range "
-
-func (r *span) text() string { return fmt.Sprintf("%d %d %d %d", r.From, r.To, r.Step, r.Pad) }
-
-// openSource opens what a source names.
-func openSource(path string) (io.ReadCloser, error) {
-	text, ok := strings.CutPrefix(path, rangePrefix)
-	if !ok {
-		return os.Open(path)
-	}
-	r := &rangeReader{}
-	if _, err := fmt.Sscan(text, &r.at, &r.to, &r.step, &r.pad); err != nil {
-		return nil, err
-	}
-	return io.NopCloser(r), nil
-}
-
-// rangeReader gives numbers, one a line.
-type rangeReader struct {
-	at, to, step int64
-	pad          int
-	rest         []byte
-	over         bool
-}
-
-func (r *rangeReader) Read(p []byte) (int, error) {
-	for len(r.rest) < len(p) && !r.over {
-		r.rest = r.appendNumber(r.rest)
-	}
-	if len(r.rest) == 0 {
-		return 0, io.EOF
-	}
-	n := copy(p, r.rest)
-	r.rest = append(r.rest[:0], r.rest[n:]...)
-	return n, nil
-}
-
-// appendNumber appends the next one.
-func (r *rangeReader) appendNumber(to []byte) []byte {
-	if r.step > 0 && r.at > r.to || r.step < 0 && r.at < r.to {
-		r.over = true
-		return to
-	}
-	text := strconv.FormatInt(r.at, 10)
-	for n := len(text); n < r.pad; n++ {
-		to = append(to, '0')
-	}
-	to = append(append(to, text...), '\n')
-	next := r.at + r.step
-	r.over = (next > r.at) != (r.step > 0) // beyond what a number holds
-	r.at = next
-	return to
-}
-
-// IsModule reports whether a file begins like a WASM module. Commands check this before
-// they send a module, because otherwise every worker would have to refuse it.
-func IsModule(path string) (bool, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return false, err
-	}
-	defer f.Close()
-	const magic = "\x00asm"
-	var head [len(magic)]byte
-	if _, err := io.ReadFull(f, head[:]); err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
-		return false, err
-	}
-	return string(head[:]) == magic, nil
 }

@@ -78,6 +78,8 @@ type source struct {
 	Linked  bool     `yaml:"linked"`   // in a product: goes with the source before, one with one
 	Stage   bool     `yaml:"stage"`    // each item is a file, which is sent
 	Columns string   `yaml:"columns"`  // parts each item
+	CSV     bool     `yaml:"csv"`      // each item is a row of a table
+	Header  bool     `yaml:"header"`   // the first item names the columns
 	PerTask int      `yaml:"per_task"` // items of one task
 }
 
@@ -330,15 +332,15 @@ func (s *source) check(outer bool) error {
 	switch {
 	case kinds != 1:
 		return faultAt(s.line, "items come from one of list, file, glob, range, product and like")
-	case !outer && (s.Product != nil || s.Like != "" || s.PerTask != 0 || s.Columns != ""):
+	case !outer && (s.Product != nil || s.Like != "" || s.PerTask != 0 || s.hasColumns()):
 		return faultAt(s.line, "inside a product there are list, file, glob and range only")
 	case outer && s.Linked:
 		return faultAt(s.line, "linked is for the sources of a product")
 	case s.PerTask < 0:
 		return faultAt(s.line, "per_task %d is not positive", s.PerTask)
-	case s.Stage && (s.Columns != "" || s.Range != nil || s.Like != "" || s.Product != nil):
+	case s.Stage && (s.hasColumns() || s.Range != nil || s.Like != "" || s.Product != nil):
 		return faultAt(s.line, "stage is for items that are files: list, file and glob, without columns")
-	case s.Like != "" && (s.Columns != "" || s.PerTask != 0):
+	case s.Like != "" && (s.hasColumns() || s.PerTask != 0):
 		return faultAt(s.line, "like takes the items of another step as they are")
 	}
 	if r := s.Range; r != nil {
@@ -356,3 +358,6 @@ func (s *source) check(outer bool) error {
 	}
 	return nil
 }
+
+// hasColumns reports whether the items are read as a table.
+func (s *source) hasColumns() bool { return s.Columns != "" || s.CSV || s.Header }

@@ -172,7 +172,7 @@ func TestFaults(t *testing.T) {
 		"steps:\n- module: m\n  verify: quorum=5":                                                         "",
 		"steps:\n- module: m\n  verify: often":                                                            "verification",
 		"steps:\n- module: nowhere":                                                                       "nowhere",
-		"steps:\n- module: empty":                                                                         "line 2: empty is no WASM module",
+		"steps:\n- module: empty":                                                                         "line 2: empty is not a WASM module",
 		"steps:\n- module: d":                                                                             "regular file",
 		"steps:\n- module: m\n  items: {glob: '*.zip'}":                                                   `line 3: no file matches "*.zip"`,
 		"steps:\n- module: m\n  items: {file: empty}":                                                     "no items",
@@ -243,4 +243,21 @@ func FuzzParse(f *testing.F) {
 			t.Error("no file and no error")
 		}
 	})
+}
+
+func TestTablesAndListsWithGaps(t *testing.T) {
+	dir := write(t, map[string]string{"p": "\x00asm", "t.csv": "n,city\n1,\"Rome, NY\"\n", "list": "p\n\nt.csv\n"})
+	d, err := build(t, dir, `
+steps:
+- {name: a, module: p, args: ["{city}"], items: {file: t.csv, csv: true}}
+- {name: b, module: p, args: ["{n}"], items: {like: a}}
+- {name: c, module: p, items: {file: list, stage: true}}
+`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	steps, rows := d.Plan.Steps, itemsOf(t, d, 0)
+	if steps[0].Args[0] != "{2}" || steps[1].Args[0] != "{1}" || len(rows) != 1 || rows[0].Words[1] != "Rome, NY" || steps[2].Items.Count != 2 {
+		t.Errorf("%+v with %+v", steps, rows)
+	}
 }

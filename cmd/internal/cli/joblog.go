@@ -29,10 +29,33 @@ const (
 // joblog is a file with a line for each finished task, in GNU parallel's format.
 type joblog struct{ file *os.File }
 
+// loggedTask is a task as a log knows it.
+type loggedTask struct {
+	seq     uint64
+	command string
+}
+
+// loggedTasks are the tasks that need not run again.
+type loggedTasks map[loggedTask]bool
+
+// take removes a task and reports whether it was logged.
+func (l loggedTasks) take(command string, seq uint64) bool {
+	defer delete(l, loggedTask{seq, command})
+	return l[loggedTask{seq, command}]
+}
+
+func (l loggedTasks) countByCommand() map[string]int {
+	counts := map[string]int{}
+	for task := range l {
+		counts[task.command]++
+	}
+	return counts
+}
+
 // openJoblog opens a log. With resume or failed it continues an existing one, and skip has
-// the numbers of the tasks in it: all, or with failed only those that succeeded. Otherwise
+// the tasks in it: all, or with failed only those that succeeded. Otherwise
 // it starts a new log.
-func openJoblog(path string, resume, failed bool) (log *joblog, skip map[uint64]bool, err error) {
+func openJoblog(path string, resume, failed bool) (log *joblog, skip loggedTasks, err error) {
 	if !resume && !failed { // it may be a pipe
 		f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
 		if err != nil {
@@ -70,9 +93,9 @@ func seekTo(f *os.File, offset int64) error {
 
 // readJoblog returns the tasks of a log that need not run again, and where its
 // last whole line ends.
-func readJoblog(r io.Reader, failed bool) (skip map[uint64]bool, end int64, err error) {
+func readJoblog(r io.Reader, failed bool) (skip loggedTasks, end int64, err error) {
 	in := bufio.NewReaderSize(r, 64<<10)
-	skip = map[uint64]bool{}
+	skip = loggedTasks{}
 	for number := 1; ; number++ {
 		line, err := readLine(in)
 		switch {
@@ -88,14 +111,14 @@ func readJoblog(r io.Reader, failed bool) (skip map[uint64]bool, end int64, err 
 			}
 			continue
 		}
-		seq, done, err := parseJoblogLine(line)
+		task, done, err := parseJoblogLine(line)
 		if err != nil {
 			return nil, 0, fmt.Errorf("line %d: %w", number, err)
 		}
 		if failed && !done {
-			delete(skip, seq)
+			delete(skip, task)
 		} else {
-			skip[seq] = true
+			skip[task] = true
 		}
 	}
 }
@@ -117,24 +140,24 @@ func readLine(in *bufio.Reader) (string, error) {
 	}
 }
 
-func parseJoblogLine(line string) (seq uint64, done bool, err error) {
+func parseJoblogLine(line string) (task loggedTask, done bool, err error) {
 	fields := strings.SplitN(line, "\t", 9)
 	if len(fields) < 9 {
-		return 0, false, errors.New("it has fewer columns than a log of tasks")
+		return task, false, errors.New("it has fewer columns than a log of tasks")
 	}
-	seq, err = strconv.ParseUint(strings.TrimSpace(fields[0]), 10, 32)
+	seq, err := strconv.ParseUint(strings.TrimSpace(fields[0]), 10, 32)
 	if err != nil || seq == 0 {
-		return 0, false, fmt.Errorf("%q is not the number of a task", fields[0])
+		return task, false, fmt.Errorf("%q is not the number of a task", fields[0])
 	}
 	exit, err := strconv.Atoi(fields[6])
 	if err != nil {
-		return 0, false, fmt.Errorf("%q is not an exit value", fields[6])
+		return task, false, fmt.Errorf("%q is not an exit value", fields[6])
 	}
 	signal, err := strconv.Atoi(fields[7])
 	if err != nil {
-		return 0, false, fmt.Errorf("%q is not a signal", fields[7])
+		return task, false, fmt.Errorf("%q is not a signal", fields[7])
 	}
-	return seq, exit == 0 && signal == 0, nil
+	return loggedTask{seq, fields[8]}, exit == 0 && signal == 0, nil
 }
 
 // logTask logs a task.

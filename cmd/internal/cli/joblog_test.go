@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"maps"
 	"os/exec"
 	"slices"
 	"strings"
@@ -11,6 +10,14 @@ import (
 
 	controlv1 "gotong/proto/control/v1"
 )
+
+func numbersOf(tasks loggedTasks) (out []uint64) {
+	for task := range tasks {
+		out = append(out, task.seq)
+	}
+	slices.Sort(out)
+	return out
+}
 
 func TestJoblogsAreContinued(t *testing.T) {
 	path := t.TempDir() + "/log"
@@ -41,7 +48,7 @@ func TestJoblogsAreContinued(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := slices.Sorted(maps.Keys(skip)); !slices.Equal(got, want) {
+		if got := numbersOf(skip); !slices.Equal(got, want) {
 			t.Errorf("failed %v: %v, want %v", failed, got, want)
 		}
 		log.close()
@@ -54,7 +61,7 @@ func TestJoblogsAreContinued(t *testing.T) {
 		t.Fatal(err)
 	}
 	log.close()
-	if log, skip, err = openJoblog(path, false, true); err != nil || !skip[2] || skip[3] {
+	if log, skip, err = openJoblog(path, false, true); err != nil || !slices.Equal(numbersOf(skip), []uint64{1, 2, 6}) {
 		t.Error(skip, err)
 	}
 	log.close()
@@ -93,7 +100,7 @@ func FuzzReadJoblog(f *testing.F) {
 			if err != nil {
 				continue
 			}
-			if end < 0 || end > int64(len(text)) || skip[0] {
+			if end < 0 || end > int64(len(text)) || slices.Contains(numbersOf(skip), 0) {
 				t.Errorf("ends at %d of %d, %v", end, len(text), skip)
 			}
 		}

@@ -1,9 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"hash/maphash"
 	"io"
+	"io/fs"
+	"path/filepath"
 	"strings"
 
 	controlv1 "gotong/proto/control/v1"
@@ -50,6 +53,16 @@ func (o *outputDir) beginTask(t *controlv1.RunTask) {
 		o.item = fmt.Sprintf("%s~%d", o.item, t.Index)
 	}
 	o.item = jobclient.FitName(filename.Local, o.item)
+}
+
+// earlierFiles returns the names in the directory of the task that has just begun, and that
+// directory.
+func (o *outputDir) earlierFiles() (dir string, names []string) {
+	entries, _ := fs.ReadDir(o.root.FS(), cmp.Or(o.item, ".")) // mostly it does not exist
+	for _, entry := range entries {
+		names = append(names, entry.Name())
+	}
+	return filepath.Join(o.root.Name(), o.item), names
 }
 
 // hashName returns the same for names that this system takes for the same.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"gotong/grid/textfile"
 )
@@ -90,6 +91,28 @@ func (a *app) legacyOnce() func(path string, err error) {
 	return func(path string, err error) {
 		once.Do(func() { a.printNotice(path + ": " + err.Error()) })
 	}
+}
+
+// silentInput is how long standard input may give nothing before the user is told.
+const silentInput = 3 * time.Second
+
+// watchedReader calls silent when a read takes long.
+type watchedReader struct {
+	io.Reader
+	silent func()
+}
+
+// Read implements io.Reader.
+func (r watchedReader) Read(p []byte) (int, error) {
+	defer time.AfterFunc(silentInput, r.silent).Stop()
+	return r.Reader.Read(p)
+}
+
+// watchedInput returns standard input as a source of tasks. It says once if it has to wait.
+func (o *output) watchedInput() io.Reader {
+	return watchedReader{o.stdin, sync.OnceFunc(func() {
+		o.printNotice("standard input is still open: tasks start when it ends. To run without items from it, add < " + os.DevNull)
+	})}
 }
 
 // printNotice prints a warning to standard error.

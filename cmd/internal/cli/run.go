@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"slices"
 	"strconv"
@@ -96,9 +95,10 @@ type clientRun struct {
 	files    []string // to send, the module first
 	template *batch.Template
 	plan     *batch.Plan     // of items; nil if there are none
+	open     batch.Opener    // of its sources
 	splitter *batch.Splitter // of --pipe; nil without it
 	stage    stagePlan
-	skip     map[uint64]bool // numbers of tasks that were done before
+	done     loggedTasks // before this run
 	skipped  int
 	log      *joblog
 	outputs  *outputDir
@@ -131,6 +131,9 @@ func (a *app) planRun(flags runFlags, changed func(string) bool, args []string) 
 	if (flags.resume || flags.resumeFailed) && flags.joblog == "" {
 		return nil, errors.New("--resume needs the --joblog of the run to resume")
 	}
+	if changed("header") && flags.header != ":" {
+		return nil, errors.New("--header takes a colon, as in GNU parallel: --header :")
+	}
 	if !flags.native {
 		if batch.IsMark(args[0]) {
 			return nil, fmt.Errorf("there is no program before %s", args[0])
@@ -149,6 +152,11 @@ func (a *app) planRun(flags runFlags, changed func(string) bool, args []string) 
 	}
 	if err := r.planItems(sources, changed); err != nil {
 		return nil, err
+	}
+	if r.plan != nil {
+		if command, r.open, err = r.plan.NameColumns(command, r.openSource); err != nil {
+			return nil, err
+		}
 	}
 	repeat := changed("max-replace-args") && !flags.pipe
 	if r.start.HasItems {
@@ -203,8 +211,8 @@ func (r *clientRun) planItems(sources []batch.Source, changed func(string) bool)
 		return fmt.Errorf("-N %d is negative", flags.perTask)
 	}
 	if flags.pipe {
-		if len(sources) > 0 || r.stage.isSet() || flags.colsep != "" {
-			return errors.New("--pipe takes standard input alone: no items, no --stage, no --colsep")
+		if len(sources) > 0 || r.stage.isSet() || flags.colsep+flags.header != "" || flags.csv {
+			return errors.New("--pipe takes standard input alone: no items, no --stage, no columns")
 		}
 		return r.pipeBlocks(changed)
 	}
@@ -219,11 +227,9 @@ func (r *clientRun) planItems(sources []batch.Source, changed func(string) bool)
 	}
 	r.start.HasItems = true
 	r.plan = &batch.Plan{Sources: sources, PerTask: flags.perTask, NoValues: changed("max-replace-args") && flags.perTask == 0, Null: flags.null,
-		Legacy: r.app.legacyOnce()}
-	if flags.colsep != "" {
-		if r.plan.Columns, err = regexp.Compile(flags.colsep); err != nil {
-			return fmt.Errorf("--colsep: %w", err)
-		}
+		Header: flags.header != "", Legacy: r.app.legacyOnce()}
+	if err := r.plan.SetColumns(flags.colsep, flags.csv); err != nil {
+		return fmt.Errorf("--colsep: %w", err)
 	}
 	return nil
 }
@@ -281,12 +287,8 @@ func (r *clientRun) checkSharedFiles() error {
 	}
 	r.stage.common = names
 	for _, file := range r.module {
-		module, err := jobfile.IsModule(file)
-		if err != nil {
+		if err := jobfile.CheckModule(file, file, "--native"); err != nil {
 			return err
-		}
-		if !module {
-			return fmt.Errorf("%s is not a WASM module; an ordinary program needs --native, and donors who allow it", file)
 		}
 	}
 	return nil
@@ -319,7 +321,7 @@ func (r *clientRun) openFiles() error {
 	}
 	var err error
 	if r.flags.joblog != "" {
-		if r.log, r.skip, err = openJoblog(r.flags.joblog, r.flags.resume, r.flags.resumeFailed); err != nil {
+		if r.log, r.done, err = openJoblog(r.flags.joblog, r.flags.resume, r.flags.resumeFailed); err != nil {
 			return err
 		}
 	}

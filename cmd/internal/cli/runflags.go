@@ -13,6 +13,8 @@ type runFlags struct {
 
 	perTask   int
 	colsep    string
+	csv       bool
+	header    string
 	null      bool
 	pipe      bool
 	block     string
@@ -47,6 +49,8 @@ func (flags *runFlags) define(f *pflag.FlagSet) {
 
 	f.IntVarP(&flags.perTask, "max-replace-args", "N", 0, "give each task `N` items, {1} to {N}; with --pipe, N records; 0: only the number of items counts")
 	f.StringVar(&flags.colsep, "colsep", "", "split each item where this regular `expression` matches, into {1}, {2} and so on")
+	f.BoolVar(&flags.csv, "csv", false, "read items as the rows of a table that a spreadsheet saved; {city} is the column with that heading")
+	f.StringVar(&flags.header, "header", "", "with `:` the first item of each source is its name, or has the names of its columns")
 	f.BoolVarP(&flags.null, "null", "0", false, "items in files and on standard input end with a NUL byte")
 	f.BoolVar(&flags.pipe, "pipe", false, "split standard input into blocks, and give one to each task on its standard input")
 	f.StringVar(&flags.block, "block", "1M", "`size` of the blocks of --pipe")

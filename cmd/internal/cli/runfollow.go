@@ -101,6 +101,11 @@ func (r *clientRun) finishTask(t *controlv1.RunTask) error {
 	r.unlogged = t
 	if r.outputs != nil {
 		r.outputs.beginTask(t)
+		if t.State != "done" || t.ExitCode != 0 {
+			if dir, names := r.outputs.earlierFiles(); len(names) > 0 {
+				r.show.printLine("task %s did not succeed, and %s has earlier files that are not its result: %s", taskName(t), dir, printable(someOf(names)))
+			}
+		}
 		return nil
 	}
 	return r.logLast()

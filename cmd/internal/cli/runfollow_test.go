@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -13,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -106,7 +107,7 @@ func TestJoblogWaitsForFiles(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer log.close()
-			if got := slices.Sorted(maps.Keys(skip)); !slices.Equal(got, c.want) {
+			if got := numbersOf(skip); !slices.Equal(got, c.want) {
 				t.Errorf("the log has %d, want %d", got, c.want)
 			}
 		})
@@ -146,4 +147,17 @@ func TestJoblogMayBeADevice(t *testing.T) {
 	if err = errors.Join(err, log.close()); err != nil || len(skip) > 0 {
 		t.Error(skip, err)
 	}
+}
+
+func TestOpenPipeIsNamed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		from, to := io.Pipe()
+		var said strings.Builder
+		time.AfterFunc(time.Hour, func() { to.Close() })
+		_, err := io.ReadAll((&output{console: console{stdin: from, stderr: &said}}).watchedInput())
+		synctest.Wait()
+		if err != nil || strings.Count(said.String(), "standard input is still open") != 1 {
+			t.Errorf("said %q, %v", &said, err)
+		}
+	})
 }

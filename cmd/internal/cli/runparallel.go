@@ -19,7 +19,6 @@ var parallelFlags = map[string]string{
 	"S": peersWork, "sshlogin": peersWork, "slf": peersWork, "sshloginfile": peersWork,
 	"transferfile": "--stage sends the file that an item names", "basefile": "--input sends a file to all tasks",
 	"return": "--to DIR keeps the files that tasks write to /out",
-	"header": "drop the first line: tail -n +2 FILE | gotong run …",
 }
 
 const (

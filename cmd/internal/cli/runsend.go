@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -80,21 +81,56 @@ type runItem struct {
 
 // eachItem calls f with each task that has to run.
 func (r *clientRun) eachItem(f func(runItem) error) error {
+	if len(r.done) == 0 {
+		return r.readItems(f)
+	}
+	// Equal tasks each need a line of the log, so first those take theirs whose number is as it was.
+	var others []runItem
+	err := r.readItems(func(item runItem) error {
+		switch {
+		case r.done.take(r.loggedCommand(item), item.seq):
+			r.skipped++
+		case r.splitter != nil: // the log does not say which block a task had
+			return f(item)
+		default:
+			others = append(others, runItem{seq: item.seq, values: slices.Clone(item.values)})
+		}
+		return nil
+	})
+	moved := r.done.countByCommand()
+	for i := 0; i < len(others) && err == nil; i++ {
+		if command := r.loggedCommand(others[i]); moved[command] > 0 {
+			moved[command]--
+			r.skipped++
+		} else {
+			err = f(others[i])
+		}
+	}
+	return err
+}
+
+// loggedCommand returns a task as the log has it.
+func (r *clientRun) loggedCommand(item runItem) string {
+	words, _ := r.commandWords(int(item.seq), item.values) // the peer refuses it, with the reason
+	return shellWords(words)
+}
+
+// readItems calls f with each task.
+func (r *clientRun) readItems(f func(runItem) error) error {
 	seq := uint64(0)
 	give := func(item runItem) error {
+		if r.stage.namesNoFile(item.values) {
+			return nil
+		}
 		seq++
 		item.seq = seq
 		if r.outputs != nil {
 			r.outputs.reserveDir(item)
 		}
-		if r.skip[seq] {
-			r.skipped++
-			return nil
-		}
 		return f(item)
 	}
 	if r.splitter != nil {
-		for block, err := range r.splitter.Blocks(r.app.stdin) {
+		for block, err := range r.splitter.Blocks(r.app.watchedInput()) {
 			if err == nil {
 				err = give(runItem{block: block})
 			}
@@ -104,7 +140,7 @@ func (r *clientRun) eachItem(f func(runItem) error) error {
 		}
 		return nil
 	}
-	for values, err := range r.plan.Tasks(r.openSource) {
+	for values, err := range r.plan.Tasks(r.open) {
 		if err == nil {
 			err = give(runItem{values: values})
 		}
@@ -117,7 +153,7 @@ func (r *clientRun) eachItem(f func(runItem) error) error {
 
 func (r *clientRun) openSource(path string) (io.ReadCloser, error) {
 	if path == batch.StandardInput {
-		return io.NopCloser(r.app.stdin), nil
+		return io.NopCloser(r.app.watchedInput()), nil
 	}
 	return os.Open(path)
 }
@@ -243,6 +279,19 @@ func parseStage(s string) (p stagePlan, err error) {
 
 func (p stagePlan) isSet() bool { return p.all || len(p.at) > 0 }
 
+// namesNoFile reports whether all values that should name files are blank, as for an
+// empty line of a list.
+func (p stagePlan) namesNoFile(values []string) (blank bool) {
+	for i, v := range values {
+		if p.all || p.at[i+1] {
+			if blank = strings.TrimSpace(v) == ""; !blank {
+				return false
+			}
+		}
+	}
+	return blank
+}
+
 // stagedFile is a file that a value names.
 type stagedFile struct {
 	value int // from 1
@@ -259,7 +308,7 @@ func (p stagePlan) stagedFiles(values []string) ([]stagedFile, error) {
 	var list []stagedFile
 	taken := map[string]bool{}
 	for i, v := range values {
-		if !p.all && !p.at[i+1] {
+		if !p.all && !p.at[i+1] || v == "" {
 			continue
 		}
 		size, err := checkStageable(v)
