@@ -11,26 +11,23 @@ import (
 
 // ownAddresses returns the addresses that this peer's record gives to others, the most
 // promising first.
-func (m *Monitor) ownAddresses() ([]string, error) {
+func (m *Monitor) ownAddresses() []string {
 	machine, err := self.MachineAddresses(m.net.Addr())
-	if err != nil {
-		return nil, err
+	if err != nil { // it still calls others, and they say where they see it
+		m.logger.Warn("cannot see this machine's addresses", "err", err)
 	}
 	advertise := m.self.Settings().Advertise
 	if len(advertise) == 0 {
 		advertise = m.openedByRouter()
 	}
 	seen, _ := m.net.SeenAddresses()
-	return self.MergeAddresses(advertise, machine, seen), nil
+	return self.MergeAddresses(advertise, machine, seen)
 }
 
 // SignFirstRecord signs what this peer says of itself, if that has changed since its
 // last start.
 func (m *Monitor) SignFirstRecord() error {
-	addrs, err := m.ownAddresses()
-	if err != nil {
-		return err
-	}
+	addrs := m.ownAddresses()
 	next := self.NewRecord(*m.self.Settings(), m.self.ID(), m.self.Key.BoxKey().PublicKey().Bytes(), addrs, time.Now())
 	return m.self.UpdateRecord(func(r *grid.Record) {
 		next.Peer, next.Number, next.Created = r.Peer, r.Number, r.Created
@@ -63,11 +60,7 @@ func (m *Monitor) WatchAddresses(ctx context.Context) error {
 
 // updateAddresses signs a new record if this peer's addresses have changed.
 func (m *Monitor) updateAddresses() error {
-	addrs, err := m.ownAddresses()
-	if err != nil {
-		m.logger.Warn("cannot see this machine's addresses", "err", err)
-		return nil
-	}
+	addrs := m.ownAddresses()
 	if record, _, _ := m.self.Records.Record(m.self.ID()); slices.Equal(record.Addresses, addrs) {
 		return nil
 	}

@@ -13,7 +13,8 @@ import (
 
 // MachineAddresses returns the addresses at which a peer that listens on addr is
 // reached: that address itself or, when it listens on all, every address of the
-// machine's interfaces that means something elsewhere.
+// machine's interfaces that means something elsewhere. If the system does not list
+// them, the loopback address comes with the error.
 func MachineAddresses(addr net.Addr) ([]string, error) {
 	tcp, ok := addr.(*net.TCPAddr)
 	if !ok || tcp.IP != nil && !tcp.IP.IsUnspecified() {
@@ -21,7 +22,7 @@ func MachineAddresses(addr net.Addr) ([]string, error) {
 	}
 	found, err := net.InterfaceAddrs()
 	if err != nil {
-		return nil, fmt.Errorf("addresses of this machine: %w", err)
+		return []string{net.JoinHostPort("127.0.0.1", strconv.Itoa(tcp.Port))}, fmt.Errorf("addresses of this machine: %w", err)
 	}
 	var out, loopback []string
 	for _, a := range found {

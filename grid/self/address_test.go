@@ -16,12 +16,10 @@ func TestAddresses(t *testing.T) {
 	if one = MergeAddresses([]string{"example.org:7", "10.1.2.3:7000"}, one); err != nil || !slices.Equal(one, []string{"example.org:7", "10.1.2.3:7000"}) {
 		t.Errorf("got %v, %v", one, err)
 	}
-	if _, err := net.InterfaceAddrs(); err != nil {
-		t.Skip("this system does not list its addresses: ", err)
-	}
+	_, unlisted := net.InterfaceAddrs()
 	for _, ip := range []net.IP{nil, net.IPv4zero, net.IPv6unspecified} {
 		all, err := MachineAddresses(&net.TCPAddr{IP: ip, Port: 7000})
-		if err != nil || len(all) == 0 || len(all) > grid.MaxAddresses {
+		if (err == nil) != (unlisted == nil) || len(all) == 0 || len(all) > grid.MaxAddresses {
 			t.Errorf("%v: %v, %v", ip, all, err)
 		}
 		for _, address := range all {

@@ -206,6 +206,9 @@ func (a *app) serviceInstall(ctx context.Context, flags serviceFlags) error {
 	if err := runCommands(ctx, left, meaning); err != nil {
 		return err
 	}
+	if runtime.GOOS != "linux" && awaitPeer(ctx, a) != nil { // there nothing else says that the peer failed
+		return &failure{code: exitTemporary, what: "the service is installed, but its peer does not answer", meaning: "the service goes on trying", next: "see " + unit.Log, cause: ctx.Err()}
+	}
 	if a.json {
 		return a.printService(unit.Path, text, commands, false)
 	}
