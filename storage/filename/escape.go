@@ -77,8 +77,9 @@ func unescape(name string) string {
 func isEscape(c rune) bool { return escapeBase <= c && c <= escapeBase+0xff }
 
 // shorten cuts a name that is too long. A hash of the whole name keeps it apart from others.
-func (r Rules) shorten(name string) string {
-	if len(name) <= maxName || r.Unicode && len(utf16.Encode([]rune(name))) <= maxName {
+// Between disks of Linux nothing is cut: those that came from Windows hold more bytes.
+func (d *Directory) shorten(name string) string {
+	if len(name) <= maxName || !d.From.Unicode && !d.To.Unicode || d.To.Unicode && len(utf16.Encode([]rune(name))) <= maxName {
 		return name
 	}
 	sum := sha256.Sum256([]byte(name))
@@ -106,13 +107,13 @@ func (d *Directory) Claim(name string) string {
 		name = unescape(name)
 	}
 	name = d.To.escape(name)
-	for d.Has(d.To.shorten(name)) {
+	for d.Has(d.shorten(name)) {
 		name = addMark(name)
 	}
 	if d.taken == nil {
 		d.taken = map[string]bool{}
 	}
-	name = d.To.shorten(name)
+	name = d.shorten(name)
 	d.taken[d.To.Key(name)] = true
 	return name
 }

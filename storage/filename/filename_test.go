@@ -62,6 +62,9 @@ func TestNamesOnOtherSystems(t *testing.T) {
 		}
 	}
 	long := strings.Repeat("長", 200)
+	if got := claimAll(Rules{}, Rules{AnyCase: true}, []string{long}); got[0] != long {
+		t.Errorf("on a memory card: %q", got)
+	}
 	got := claimAll(Windows, Rules{}, []string{long + "1.txt", long + "2.txt"})
 	if got[0] == got[1] || len(got[0]) > maxName || !utf8.ValidString(got[0]) || !strings.HasSuffix(got[0], ".txt") {
 		t.Errorf("long names became %q", got)

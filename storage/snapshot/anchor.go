@@ -100,7 +100,7 @@ const maxLinks = 40
 // endOfLink returns where a path leads, also when nothing is there.
 func endOfLink(path string) (string, error) {
 	for range maxLinks {
-		dir, err := filepath.EvalSymlinks(filepath.Dir(path))
+		dir, err := realPath(filepath.Dir(path))
 		if err != nil {
 			return "", err
 		}

@@ -34,7 +34,7 @@ type lineReader struct {
 
 // namesOf returns a path as it was given and, when links lead to it, as it is.
 func namesOf(root string) (names []string) {
-	real, err := filepath.EvalSymlinks(root)
+	real, err := realPath(root)
 	if err != nil {
 		real = root
 	}

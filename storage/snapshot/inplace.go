@@ -11,7 +11,7 @@ import (
 	"gotong/storage/filename"
 )
 
-// InPlace, as the target of a restore, puts everything back to where it was. Reports then
+// InPlace as the target of a restore puts everything back to where it was. Reports then
 // name entries by their whole paths.
 const InPlace = ""
 

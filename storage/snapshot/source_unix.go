@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"golang.org/x/sys/unix"
@@ -29,6 +30,9 @@ func openSource(path string) (sourceDir, error) {
 	}
 	return &unixDir{fd, path}, nil
 }
+
+// realPath returns an existing path without links.
+func realPath(path string) (string, error) { return filepath.EvalSymlinks(path) }
 
 func openRetry(dirfd int, name string, flags int) (fd int, err error) {
 	for {

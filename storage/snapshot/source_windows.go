@@ -44,6 +44,19 @@ func openSource(path string) (sourceDir, error) {
 	return windowsEntry{f}.openDir(".")
 }
 
+// realPath returns an existing path without links. filepath.EvalSymlinks takes a junction on
+// the way for a file; such a path stays as it is, and the system follows it.
+func realPath(path string) (string, error) {
+	real, err := filepath.EvalSymlinks(path)
+	if err == nil {
+		return real, nil
+	}
+	if _, err := os.Stat(path); err != nil {
+		return "", err
+	}
+	return path, nil
+}
+
 func (e windowsEntry) handle() windows.Handle { return windows.Handle(e.Fd()) }
 
 // open opens an entry of a directory, or with "." the entry itself again. Other programs

@@ -136,6 +136,9 @@ func TestJunctionComesBack(t *testing.T) {
 	if s := backUp(t, v, src); s.Files != 0 || readText(t, restoreAll(t, v, src)+`\junction\f`) != "f" {
 		t.Errorf("%+v", s)
 	}
+	if s := backUp(t, v, src+`\junction\f`); s.Files != 1 {
+		t.Errorf("through the junction: %+v", s)
+	}
 }
 
 func TestStreamsComeBack(t *testing.T) {

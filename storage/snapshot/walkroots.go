@@ -142,12 +142,12 @@ var errNever = errors.New("is left out of every backup")
 // neverWanted returns an error when a path that was asked for is one of those to
 // leave out, or in one, by whatever name.
 func (b *backup) neverWanted(path string) error {
-	real, err := filepath.EvalSymlinks(path)
+	real, err := realPath(path)
 	if err != nil {
 		return err
 	}
 	for _, out := range b.options.Never {
-		if left, err := filepath.EvalSymlinks(out); err == nil {
+		if left, err := realPath(out); err == nil {
 			out = left
 		}
 		if filename.IsWithin(real, out) {
@@ -192,7 +192,7 @@ func (b *backup) isNever(dir *openDir, name string, m meta) bool {
 // walkSingle emits a root that is no directory. A link was followed: the entry
 // has the name that was asked for and the content that it leads to.
 func (b *backup) walkSingle(t *rootTree, at place) error {
-	real, err := filepath.EvalSymlinks(t.path)
+	real, err := realPath(t.path)
 	if err != nil {
 		return err
 	}
