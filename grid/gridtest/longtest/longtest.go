@@ -8,7 +8,7 @@ import (
 )
 
 // Only skips the test unless LONG_TESTS is set in the environment. It must be the first
-// line of the test: so .ci/run finds those that it has to run.
+// line of the test: so .ci/full finds those that it has to run.
 func Only(t testing.TB) {
 	t.Helper()
 	if os.Getenv("LONG_TESTS") == "" {
