@@ -4,6 +4,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -176,14 +177,20 @@ func TestOddHomes(t *testing.T) {
 	}
 	defer taken.Close()
 	s := gotong(ctx, t, "", "--home", long, "up", "--listen", taken.Addr().String())
-	s.want(t, 1, "cannot listen on "+taken.Addr().String(), "address already in use", "--listen HOST:PORT")
+	inUse, names := "address already in use", []string{"a\x1b[31mb", "a\nb", "\u202eabc", strings.Repeat("n", 100)}
+	if runtime.GOOS == "windows" {
+		inUse = "bind: " // in the words of the system
+	} else {
+		names = append(names, "\xff\xfe") // arguments on Windows are no bytes
+	}
+	s.want(t, 1, "cannot listen on "+taken.Addr().String(), inUse, "--listen HOST:PORT")
 	if strings.Count(s.stderr, "cannot listen") > 1 || strings.Contains(s.stderr, "listen tcp") {
 		t.Errorf("said twice: %s", s.stderr)
 	}
 	for _, listen := range []string{"nonsense", ":99999", "1.2.3.4", ":http-nonsense"} {
 		gotong(ctx, t, "", "init", "--home", filepath.Join(dir, "x"), "--listen", listen).want(t, 2, "is not HOST:PORT")
 	}
-	for _, name := range []string{"a\x1b[31mb", "a\nb", "\xff\xfe", "\u202eabc", strings.Repeat("n", 100)} {
+	for _, name := range names {
 		s := gotong(ctx, t, "", "init", "--home", filepath.Join(dir, "x"), "--grid", "g", "--name", name)
 		s.want(t, 2, "name: ")
 		if strings.ContainsAny(s.stderr, "\x1b\u202e") {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"html"
 	"io"
 	"net/http"
 	"net/http/cookiejar"
@@ -118,7 +119,7 @@ func TestWebPage(t *testing.T) {
 	var raw []string
 	for part := range strings.SplitSeq(text, `<a href="`) {
 		if link, _, _ := strings.Cut(part, `"`); strings.HasPrefix(link, "/files/raw/") && !strings.HasSuffix(link, "download=1") {
-			raw = append(raw, link)
+			raw = append(raw, html.UnescapeString(link))
 		}
 	}
 	if len(raw) != 2 {

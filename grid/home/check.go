@@ -3,6 +3,7 @@ package home
 import (
 	"errors"
 	"os"
+	"path/filepath"
 
 	"gotong/grid/control"
 	controlv1 "gotong/proto/control/v1"
@@ -28,6 +29,9 @@ func CheckIdle(dir string) error {
 func Check(dir string) error {
 	info, err := os.Stat(dir)
 	if errors.Is(err, os.ErrNotExist) {
+		if above := filepath.Dir(dir); above != dir { // Windows says the same of a path below a file
+			return Check(above)
+		}
 		return nil
 	}
 	if err == nil && !info.IsDir() {

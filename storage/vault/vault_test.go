@@ -220,8 +220,8 @@ func TestIndexIsMadeAnew(t *testing.T) {
 				t.Errorf("%d snapshots, %v", len(all), err)
 			}
 			// Windows removes no file that bbolt had mapped when it panicked, until the process ends.
-			if broken := filepath.Join(f.dir, indexName+".broken"); errors.Is(os.Remove(broken), os.ErrPermission) {
-				_ = os.Rename(broken, filepath.Join(os.TempDir(), "gotong-index-"+name))
+			if runtime.GOOS == "windows" {
+				_ = os.Rename(filepath.Join(f.dir, indexName+".broken"), filepath.Join(os.TempDir(), "gotong-index-"+name))
 			}
 		})
 	}
